@@ -5,6 +5,8 @@ mod certificates;
 pub mod condition;
 mod convert;
 mod endpoint;
+#[cfg(feature = "json")]
+pub mod json;
 pub mod raises;
 pub mod roles;
 #[cfg(feature = "server")]

@@ -5,13 +5,15 @@
 //! if only one branch could have made that revision, or both write the same.
 
 use crate::escape::quoted;
-use crate::output::bytes;
+use crate::schema::Hash;
+use quorate_api::json::Bytes;
 use quorate_client::TransactionResult;
 use quorate_types::Transaction;
 use quorate_types::coord::{
     APP, Code, Compare, Op, Outcome, Output, Put, Relation, Request, Staged, Target, Txn, decode_bundle,
 };
-use serde_json::{Value, json};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 /// A request, and what became of it.
 pub(crate) struct Described {
@@ -19,6 +21,30 @@ pub(crate) struct Described {
     outcome: Outcome,
     /// Whether it has made its revision. `None` if the transaction does not show that.
     made: Option<bool>,
+}
+
+/// A request of a bundle.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RequestDocument {
+    /// The newest revision after the request.
+    revision: String,
+    /// Null if the transaction does not show whether the request has made that revision.
+    #[schema(required)]
+    made_revision: Option<bool>,
+    /// Only those that the transaction proves.
+    puts: Vec<ProvenPut>,
+    text: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ProvenPut {
+    key: Bytes,
+    #[schema(required)]
+    value: Option<Bytes>,
+    /// The SHA-256 of each piece of a large value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pieces: Option<Vec<Hash>>,
 }
 
 /// The requests of a bundle, without empty txns. Nothing for any other transaction.
@@ -66,24 +92,23 @@ impl Described {
         }
     }
 
-    /// `puts` has only those that the transaction proves.
-    pub(crate) fn document(&self) -> Value {
+    pub(crate) fn document(&self) -> RequestDocument {
         let puts = self.proven_ops().into_iter().filter_map(|op| match op {
             Op::Put(Put { key, value, .. }) => {
-                Some(json!({ "key": bytes(key), "value": value.as_deref().map(bytes) }))
+                Some(ProvenPut { key: Bytes::of(key), value: value.as_deref().map(Bytes::of), pieces: None })
             }
             Op::PutStaged(Staged { key, pieces, .. }) => {
-                let pieces = Vec::from_iter(pieces.iter().map(hex::encode));
-                Some(json!({ "key": bytes(key), "value": null, "pieces": pieces }))
+                let pieces = pieces.iter().map(hex::encode).map(Hash::of).collect();
+                Some(ProvenPut { key: Bytes::of(key), value: None, pieces: Some(pieces) })
             }
             _ => None,
         });
-        json!({
-            "revision": self.outcome.revision.to_string(),
-            "made_revision": self.made,
-            "puts": Vec::from_iter(puts),
-            "text": self.text(),
-        })
+        RequestDocument {
+            revision: self.outcome.revision.to_string(),
+            made_revision: self.made,
+            puts: puts.collect(),
+            text: self.text(),
+        }
     }
 }
 
@@ -230,7 +255,7 @@ mod tests {
         assert_eq!(described.len(), cases.len());
         for (one, (.., start, puts)) in described.iter().zip(cases) {
             assert!(one.text().starts_with(start), "{}", one.text());
-            assert_eq!(one.document()["puts"].as_array().unwrap().len(), puts, "{start}");
+            assert_eq!(one.document().puts.len(), puts, "{start}");
         }
     }
 }

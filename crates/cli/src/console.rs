@@ -4,13 +4,16 @@ mod verdict;
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::schema::{Document, Hash};
 use quorate_testnet::{Testnet, is_same_address};
 use quorate_types::{ErrorCode, LedgerId, RegistryMode};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::net::TcpListener;
+use utoipa::ToSchema;
 use verdict::Why;
 
 /// How many threads the runtime of a console needs.
@@ -23,6 +26,16 @@ pub(crate) struct Console {
     /// The document `quorate.console.v1`.
     pub(crate) document: Value,
 }
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Started {
+    url: String,
+    ledger: Hash,
+    /// Whether the page can disturb a local testnet.
+    testnet: bool,
+}
+
+pub(crate) const CONSOLE: Document<Started> = Document::new("console");
 
 /// Starts a console on `port` for the ledger of `context`. With port 0, the system chooses one.
 pub(crate) async fn start(context: &Context, port: u16) -> Result<Console> {
@@ -44,10 +57,8 @@ pub(crate) async fn start(context: &Context, port: u16) -> Result<Console> {
     quorate_console::start(listener, &secret, relay, testnet, Arc::new(why))?;
 
     let url = format!("http://{address}/#{secret}");
-    let document = json!({
-        "schema": "quorate.console.v1", "url": url, "ledger": trust.ledger().to_string(),
-        "testnet": has_controls,
-    });
+    let document =
+        CONSOLE.of(&Started { url: url.clone(), ledger: Hash::of(trust.ledger()), testnet: has_controls });
     Ok(Console { url, document })
 }
 

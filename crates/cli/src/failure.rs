@@ -2,20 +2,23 @@
 //! description, a cause and a suggested fix.
 
 mod denied_read;
+mod document;
 mod silence;
 mod testnet;
 mod tls;
 
+pub(crate) use document::ERROR;
 pub(crate) use tls::tls_fix;
 
 use crate::escape::{escaped, harmless, shell_word};
+use crate::schema::{ALL_UNPROVEN, Hash};
 use denied_read::denied_read;
+use document::Failed;
 use quorate_client::{Cause, ClientError, Reason};
 use quorate_crypto::KeyError;
 use quorate_node::NodeError;
 use quorate_node::config::ConfigError;
 use quorate_types::ErrorCode;
-use serde_json::json;
 pub(crate) use silence::is_silence;
 use silence::was_closed;
 use std::net::SocketAddr;
@@ -211,25 +214,22 @@ impl Failure {
     /// The failure as the user sees it on stderr.
     pub(crate) fn text(&self, as_json: bool) -> String {
         let (text, (what, why, fix)) = (self.code.text(), self.texts());
-        let (what, why) = (&Cause::untagged(what), &Cause::untagged(why));
+        let (what, why) = (Cause::untagged(what), Cause::untagged(why));
         if as_json {
-            let mut document = json!({
-                "schema": "quorate.error.v1", "code": text.code, "what": what, "why": why, "fix": fix,
-                "exit": self.exit(),
+            let document = ERROR.of(&Failed {
+                code: text.code,
+                what,
+                why,
+                fix,
+                exit: self.exit(),
+                txid: self.txid.as_ref().map(Hash::of),
+                first_kept: self.causes.iter().filter_map(Cause::first_kept).min(),
+                unproven: self.is_unproven.then_some(ALL_UNPROVEN),
             });
-            if let Some(txid) = &self.txid {
-                document["txid"] = json!(txid);
-            }
-            if let Some(first) = self.causes.iter().filter_map(Cause::first_kept).min() {
-                document["first_kept"] = json!(first);
-            }
-            if self.is_unproven {
-                document["unproven"] = json!(["*"]);
-            }
             return escaped(&document.to_string());
         }
         let fixes: String = fix.iter().map(|fix| format!("\n  fix: {}", harmless(fix))).collect();
-        format!("error[{}]: {}\n  why: {}{fixes}", text.code, harmless(what), harmless(why))
+        format!("error[{}]: {}\n  why: {}{fixes}", text.code, harmless(&what), harmless(&why))
     }
 }
 

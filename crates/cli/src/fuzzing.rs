@@ -26,6 +26,7 @@ pub fn files(bytes: &[u8]) {
 /// Puts an executed bundle into words, which must be safe to print.
 pub fn describe_bundle(payload: &[u8], output: &[u8]) {
     for request in bundles::describe(payload, output).expect("an executed bundle decodes") {
-        assert!(!request.text().contains(char::is_control), "{}", request.document());
+        let text = request.text();
+        assert!(!text.contains(char::is_control), "{text:?}");
     }
 }

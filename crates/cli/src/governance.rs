@@ -3,10 +3,11 @@
 //! - `obstacles` puts the errors of the client's module `governance` into words. That module has the steps.
 //! - `council` proposes a change of access rights, and says who else must approve it.
 //! - `words` describes such changes, and the rights of a key. `seats` describes members, and
-//!   `roles` applications, roles and budgets.
+//!   `roles` applications, roles and budgets. `rights` has the JSON of a key's rights.
 //! - `contracts` checks modules, and describes the changes of contracts.
 //! - `proposal` finds a proposal of any kind. `voters` counts its approvals, `details` compares it
 //!   with the state, and `fate` says how it ended. `documents` has its JSON.
+//! - `progress` has the JSON of a change that the user has just proposed or approved.
 //! - `outdated` finds the later decisions that a proposal would undo, and `overrides` has the options
 //!   that overrule such checks.
 //! - `wait` waits until a change is in force.
@@ -21,8 +22,10 @@ pub(crate) mod fate;
 pub(crate) mod obstacles;
 pub(crate) mod outdated;
 pub(crate) mod overrides;
+pub(crate) mod progress;
 pub(crate) mod proposal;
 pub(crate) mod raising;
+mod rights;
 pub(crate) mod roles;
 pub(crate) mod seats;
 pub(crate) mod setup;
@@ -30,18 +33,20 @@ pub(crate) mod voters;
 pub(crate) mod wait;
 pub(crate) mod words;
 
+pub(crate) use rights::Rights;
+
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::outcome::{committed, with_progress};
 use crate::output::time;
 use council::Council;
+use progress::Progress;
 use proposal::Proposal;
 use quorate_client::{Access, Client, KeyRights, Outcome, ProvenOutcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::roles::RoleRefusal;
-use quorate_types::{AccessChange, ErrorCode, PublicKey, Refusal, RegistryMode, TransactionId};
-use serde_json::{Value, json};
+use quorate_types::{AccessChange, ErrorCode, Refusal, RegistryMode, TransactionId};
 use voters::Voters;
 
 /// Returns a copy of `context` that signs as an operator. The copy uses the key from the
@@ -155,20 +160,6 @@ pub(crate) fn rights_text_with(rights: &KeyRights, roles: Option<Vec<String>>) -
     )
 }
 
-/// Builds the JSON document that describes what a key may do.
-pub(crate) fn rights_document(schema: &str, rights: &KeyRights) -> Value {
-    let record = rights.record.as_ref();
-    let key = |key: PublicKey| public_key_to_text(&key);
-    json!({
-        "schema": schema, "key": key(rights.key), "name": rights.name(),
-        "state": words::of_key(rights).state, "may_write": rights.may_send(), "may_read": rights.may_read(),
-        "changed": record.map(|record| record.changed.get()),
-        "ends": record.and_then(|record| record.ends).map(|ends| time(ends.0)),
-        "first": record.map(|record| key(record.first)), "newest": record.map(|record| key(record.newest)),
-        "registry": rights.registry.name(), "height": rights.height.get(), "block_time": time(rights.time.0),
-    })
-}
-
 /// Where a change stands after the transaction that proposed or approved it.
 pub(crate) enum Stage {
     /// The proposal needs more approvals.
@@ -187,21 +178,20 @@ impl Stage {
         Ok(Some(Self::Pending(proposal, voters)))
     }
 
-    /// Builds the JSON document of a command that has proposed or approved `id` in block `height`.
-    /// `need` approvals were needed before that block. The fields of `more` are added last.
-    pub(crate) fn document(&self, (id, height): (TransactionId, u64), need: u16, more: [&Value; 2]) -> Value {
-        let (have, need, from) = match self {
+    /// How far the change `words` has come in block `height`. `need` approvals were needed before that
+    /// block.
+    pub(crate) fn progress(&self, words: &str, height: u64, need: u16) -> Progress {
+        let (approvals, need, effective_from) = match self {
             Self::Pending(proposal, voters) => (Some(voters.count(proposal)), voters.need, None),
-            Self::From(from) => (None, need, Some(from)),
+            Self::From(from) => (None, need, Some(*from)),
         };
-        let mut document = json!({
-            "proposal": id.to_string(), "height": height, "approvals": have, "approvals_needed": need,
-            "effective_from": from,
-        });
-        for (name, value) in more.into_iter().filter_map(Value::as_object).flatten() {
-            document[name] = value.clone();
+        Progress {
+            change: words.to_owned(),
+            height,
+            approvals,
+            approvals_needed: need.into(),
+            effective_from,
         }
-        document
     }
 }
 

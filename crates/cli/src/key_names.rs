@@ -4,9 +4,9 @@
 use crate::failure::Result;
 use crate::names::word;
 use crate::output::Output;
+use crate::schema::Sender;
 use quorate_client::{Access, Client, PublicKey, TrustRoot};
 use quorate_crypto::public_key_to_text;
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -109,12 +109,14 @@ impl KeyNames {
         sender.map_or_else(String::new, |sender| format!("\tby {}", self.author(sender)))
     }
 
-    /// Adds the fields `sender` and `sender_name` to `document`.
-    pub(crate) fn add_sender(&self, document: &mut Value, sender: &PublicKey) {
-        document["sender"] = json!(public_key_to_text(sender));
-        document["sender_name"] = json!(self.get(sender));
-        if self.get(sender).is_none() && self.unnamed.get(sender).is_some_and(|lookup| lookup.has_failed) {
-            document["unproven"] = json!(["sender_name"]);
+    /// The fields that name `sender` in a document.
+    pub(crate) fn sender(&self, sender: &PublicKey) -> Sender {
+        let name = self.get(sender);
+        let has_failed = name.is_none() && self.unnamed.get(sender).is_some_and(|lookup| lookup.has_failed);
+        Sender {
+            sender: public_key_to_text(sender),
+            sender_name: name.map(str::to_owned),
+            unproven: has_failed.then_some(&["sender_name"]),
         }
     }
 }
@@ -131,10 +133,9 @@ mod tests {
         let names = KeyNames { names: [(shop, "The shop".to_owned())].into(), unnamed: BTreeMap::new() };
         assert!(names.beside(&shop).ends_with(r#"  "The shop""#), "{}", names.beside(&shop));
         assert!(!names.beside(&other).contains(' '));
-        let mut document = serde_json::json!({});
-        names.add_sender(&mut document, &shop);
-        assert_eq!(document["sender_name"], "The shop");
-        names.add_sender(&mut document, &other);
-        assert!(document["sender_name"].is_null());
+        assert_eq!(
+            [shop, other].map(|key| names.sender(&key).sender_name),
+            [Some("The shop".to_owned()), None]
+        );
     }
 }

@@ -36,7 +36,7 @@
 //!   example, `commands/ledger/kv.rs` holds the arguments, the code and the JSON schemas of
 //!   `quorate kv`, and `commands/ledger.rs` lists the command with its summary.
 //! - **How does a command write JSON, or a file?** A new document is a struct that derives its schema
-//!   (`schema/typed.rs`). Keys, certificates and proofs go through `safe_files.rs`.
+//!   (`schema.rs`). Keys, certificates and proofs go through `safe_files.rs`.
 
 // `println!` and `eprintln!` panic if the line cannot be written. Use the module `output` instead
 // of these macros.
@@ -49,7 +49,6 @@ mod backup;
 mod budget;
 mod bundles;
 mod checks;
-mod clock;
 mod colour;
 mod commands;
 mod console;

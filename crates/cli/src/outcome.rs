@@ -1,27 +1,23 @@
 //! Submits transactions and reports their outcomes, for all commands that write.
 
 use crate::checks::{has_keys, named};
-use crate::clock::wall_ms;
 use crate::context::Context;
 use crate::denial;
 use crate::escape::{quoted, shell_word, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::options::{duration, fence};
-use crate::output::{bytes, time, to_stderr};
+use crate::output::{time, to_stderr};
 use crate::safe_files;
 use clap::Args;
 use quorate_client::{
-    Client, ClientError, ErrorCode, Lease, Operation, OperationOutput, Operations, Outcome, ProvenOutcome,
-    TransactionResult,
+    Client, ClientError, ErrorCode, Operation, OperationOutput, Operations, Outcome, ProvenOutcome,
 };
 use quorate_crypto::public_key_to_text;
+use quorate_system::wall_ms;
 use quorate_types::{FailReason, SignedTransaction, TransactionId, VoidReason};
-use serde::Serialize;
-use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Write {
@@ -250,91 +246,6 @@ fn failed(done: &ProvenOutcome, code: ErrorCode) -> Failure {
     }
 }
 
-/// The JSON document of a transaction that has a receipt.
-pub(crate) fn document(schema: &str, done: &ProvenOutcome) -> Value {
-    let verified = &done.verified;
-    let outcome = match &verified.result {
-        TransactionResult::Committed { .. } => "committed",
-        TransactionResult::Failed { .. } => "failed",
-        TransactionResult::Void { .. } => "void",
-    };
-    let mut document = json!({
-        "schema": schema,
-        "txid": verified.id.to_string(),
-        "outcome": outcome,
-        "height": verified.height.get(),
-        "index": verified.index,
-        "block_time": time(verified.time.0),
-        "signers": verified.signers.iter().map(|signer| signer.get()).collect::<Vec<_>>(),
-        "outputs": done.outputs().iter().map(output_document).collect::<Vec<_>>(),
-    });
-    if done.outputs_of_kv().is_none() {
-        document["output"] = bytes(done.output());
-    }
-    if let Some((reason, operation)) = done.failure() {
-        document["reason"] = json!(fail_text(reason));
-        document["operation"] = json!(operation);
-    }
-    document
-}
-
-fn output_document(output: &OperationOutput) -> Value {
-    match output {
-        OperationOutput::Done { existed } => json!({ "done": { "existed": existed } }),
-        OperationOutput::Value(None) => json!({ "value": null }),
-        OperationOutput::Value(Some(found)) => {
-            json!({ "value": bytes(&found.value), "revision": revision(found.height, found.index) })
-        }
-        OperationOutput::Appended { index } => json!({ "appended": { "index": index } }),
-        OperationOutput::Lease(None) => json!({ "lease": null }),
-        OperationOutput::Lease(Some(lease)) => json!({ "lease": lease_document(lease) }),
-    }
-}
-
-/// Text if it is UTF-8, or else hex digits.
-#[derive(Clone, PartialEq, Serialize, ToSchema)]
-#[serde(untagged)]
-pub(crate) enum Bytes {
-    Text(String),
-    Other { hex: String },
-}
-
-impl Bytes {
-    pub(crate) fn of(bytes: &[u8]) -> Self {
-        String::from_utf8(bytes.to_vec()).map_or_else(|_| Self::Other { hex: hex::encode(bytes) }, Self::Text)
-    }
-}
-
-/// Who holds a lease, and until when.
-#[derive(Clone, PartialEq, Serialize, ToSchema)]
-pub(crate) struct LeaseDocument {
-    pub(crate) fence: String,
-    pub(crate) about: Bytes,
-    pub(crate) sender: String,
-    #[schema(format = DateTime)]
-    pub(crate) expires: String,
-}
-
-impl LeaseDocument {
-    pub(crate) fn of(lease: &Lease) -> Self {
-        Self {
-            fence: lease.fence.to_string(),
-            about: Bytes::of(&lease.about),
-            sender: public_key_to_text(&lease.sender),
-            expires: time(lease.expires.0),
-        }
-    }
-}
-
-pub(crate) fn lease_document(lease: &Lease) -> Value {
-    json!(LeaseDocument::of(lease))
-}
-
-/// Formats a revision as `height.index`. A revision identifies the transaction that wrote a value.
-pub(crate) fn revision(height: u64, index: u32) -> String {
-    format!("{height}.{index}")
-}
-
 /// Formats the one-line summary of a committed write.
 pub(crate) fn line(committed: &Committed) -> String {
     let verified = &committed.done.verified;
@@ -345,18 +256,6 @@ pub(crate) fn line(committed: &Committed) -> String {
         committed.took.as_millis(),
         verified.id
     )
-}
-
-pub(crate) fn fail_text(reason: FailReason) -> &'static str {
-    match reason {
-        FailReason::Malformed => "malformed operations",
-        FailReason::CasMismatch => "compare-and-set did not match",
-        FailReason::KeyExists => "key exists",
-        FailReason::LimitExceeded => "limit exceeded",
-        FailReason::Application => "refused by the application",
-        FailReason::LeaseHeld => "another client has the lease",
-        FailReason::LeaseLost => "the lease has ended",
-    }
 }
 
 pub(crate) fn void_text(reason: VoidReason) -> &'static str {

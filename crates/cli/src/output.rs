@@ -9,7 +9,7 @@ use crate::escape::{cell, escaped, for_terminal, harmless, shown};
 use crate::failure::Failure;
 use clap::ValueEnum;
 use quorate_types::ErrorCode;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::io::{BufRead, IsTerminal, Read, Write};
 
 pub(crate) use csv::may_be_guarded;
@@ -302,15 +302,6 @@ pub(crate) fn answer() -> Option<bool> {
         "yes" | "y" => Some(true),
         "no" | "n" => Some(false),
         _ => None,
-    }
-}
-
-/// Converts `bytes` to JSON. Valid UTF-8 becomes a string, and anything else becomes an object that
-/// holds the bytes in hex.
-pub(crate) fn bytes(bytes: &[u8]) -> Value {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => json!(text),
-        Err(_) => json!({ "hex": hex::encode(bytes) }),
     }
 }
 

@@ -1,17 +1,22 @@
 //! Paginates lists that do not fit into a single gateway response.
 
+mod documents;
 mod lister;
+mod listing;
 
-pub(crate) use lister::{Consistency, Lister, agreed};
+pub(crate) use documents::{Next, Source, Tail};
+pub(crate) use lister::{Consistency, Lister};
+pub(crate) use listing::Listing;
 
 use crate::context::Context;
+use crate::escape::shell_word;
 use crate::failure::Result;
-use crate::output::List;
+use crate::schema::ALL_UNPROVEN;
 use clap::Args;
+use quorate_api::json::Bytes;
 use quorate_client::v1::ReadLocalResponse;
 use quorate_client::v1::read_local_request::KvScan;
 use quorate_client::{ClientError, ListHeights, LocalRead, Pager};
-use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
@@ -152,22 +157,22 @@ fn page_size(left: usize) -> u32 {
 }
 
 /// Says where a list without a proof comes from, and returns the JSON fields that say the same.
-pub(crate) fn source(context: &Context, schema: &str, endpoint: &str, pager: &Pager) -> Value {
+pub(crate) fn source(context: &Context, endpoint: &str, pager: &Pager) -> Source {
     let height = pager.heights().first;
     let worth =
         if pager.is_current() { "current, but not proven" } else { "not proven, and perhaps not current" };
     context.output.note(format!("local: state of {endpoint} at block {height}; {worth}"));
-    json!({
-        "schema": schema, "height": height, "consistency": "local", "current": pager.is_current(),
-        "unproven": ["*"],
-    })
+    Source { height, consistency: "local", current: pager.is_current(), unproven: Some(ALL_UNPROVEN) }
 }
 
-/// Adds to `document` from which blocks its list comes, and warns if they are several.
-pub(crate) fn tell_heights(context: &Context, document: &mut Value, heights: ListHeights) {
+/// Says that an answer is agreed.
+pub(crate) fn note_agreed(context: &Context, height: u64) {
+    context.output.note(format!("agreed: f + 1 members have signed this for block {height} or a later one"));
+}
+
+/// Warns if a list comes from several blocks.
+pub(crate) fn note_heights(context: &Context, heights: ListHeights) {
     let ListHeights { first, last, .. } = heights;
-    document["snapshot"] = json!(heights.is_snapshot());
-    (document["first_height"], document["last_height"]) = (json!(first), json!(last));
     if !heights.is_snapshot() {
         context.output.loud().note(format!(
             "warning: the list is not one moment: its parts come from blocks {first} to {last}, so it may \
@@ -177,37 +182,34 @@ pub(crate) fn tell_heights(context: &Context, document: &mut Value, heights: Lis
     }
 }
 
-/// Finishes printing a list that comes from the blocks `heights`. If entries remain, tells the user how
-/// to get them, as [`tell_rest`] does. `list` is `None` if the command prints raw output.
-pub(crate) fn end(
+/// Tells the user how to get the rest of a truncated list: by giving `value` to `option`.
+pub(crate) fn note_rest(context: &Context, option: &str, value: &str) {
+    context.output.note(format!("the list goes on; to see the next part, add: {option} {value}"));
+}
+
+/// Writes the notes at the end of a list that comes from the blocks `heights`, and returns the JSON fields
+/// that say the same. `option` is the command-line option that continues the list. `next` holds the value
+/// for that option, as JSON and as text, or is `None` if the list is complete.
+pub(crate) fn tail(
     context: &Context,
-    (list, heights): (Option<List<'_>>, ListHeights),
+    heights: ListHeights,
     option: &str,
-    next: Option<(Value, String)>,
-) {
-    let mut tail = json!({});
-    tell_heights(context, &mut tail, heights);
-    tell_rest(context, &mut tail, option, next);
-    if let Some(list) = list {
-        list.end(&tail);
+    next: Option<(Next, String)>,
+) -> Tail {
+    note_heights(context, heights);
+    let next = next.inspect(|(_, text)| note_rest(context, option, text)).map(|(next, _)| next);
+    Tail {
+        snapshot: heights.is_snapshot(),
+        first_height: heights.first,
+        last_height: Some(heights.last),
+        more: next.is_some(),
+        next,
     }
 }
 
-/// Tells the user how to get the rest of a truncated list. The hint goes into `document` and into a
-/// note on stderr. `option` is the command-line option that continues the list. `next` holds the
-/// value for that option, as JSON and as text, or is `None` if the list is complete.
-pub(crate) fn tell_rest(
-    context: &Context,
-    document: &mut Value,
-    option: &str,
-    next: Option<(Value, String)>,
-) {
-    document["more"] = Value::Bool(next.is_some());
-    document["next"] = Value::Null;
-    if let Some((value, text)) = next {
-        context.output.note(format!("the list goes on; to see the next part, add: {option} {text}"));
-        document["next"] = value;
-    }
+/// The value of `--after` that continues a list after the name `last`, as JSON and as text.
+pub(crate) fn next_after(last: &[u8]) -> (Next, String) {
+    (Next::After(Bytes::of(last)), shell_word(last))
 }
 
 #[cfg(test)]

@@ -1,27 +1,50 @@
 //! Reads the input file of `tx submit`: `{"operations":[{"put":{"key":"…","value":"…"}}]}`.
 
 use crate::failure::{Failure, Result};
+use crate::schema::Schema;
 use quorate_client::{Operation, Operations};
 use serde::de::{Error, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::fmt;
+use utoipa::openapi::schema::{AdditionalProperties, SchemaType};
+use utoipa::openapi::{self, ObjectBuilder, RefOr, Type};
+use utoipa::{PartialSchema, ToSchema};
 
-#[derive(Deserialize)]
+pub(crate) const SCHEMA: Schema = Schema::of_input::<File>("transaction");
+
+/// The operations of one transaction: either all take effect or none.
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, expecting = "an object with the list `operations`")]
+#[schema(title = "transaction file")]
 struct File {
+    #[schema(value_type = Vec<ClosedOperation>)]
     operations: Vec<OperationFile>,
 }
 
 /// A byte string, written as a JSON string or, for binary data, as `{"hex":"…"}`.
+#[derive(ToSchema)]
+#[schema(as = GivenBytes, value_type = quorate_api::json::Bytes)]
 struct Bytes(Vec<u8>);
 
 /// An integer, written as a JSON number or string. Strings are allowed because many JSON libraries
 /// round numbers above 2^53.
 struct Count(u64);
 
+impl Count {
+    fn schema() -> ObjectBuilder {
+        let types = SchemaType::from_iter([Type::Integer, Type::String]);
+        ObjectBuilder::new().schema_type(types).minimum(Some(0)).pattern(Some("^[0-9]+$"))
+    }
+
+    fn schema_above_zero() -> ObjectBuilder {
+        Self::schema().minimum(Some(1))
+    }
+}
+
 /// The id of a lease's holder, written as 32 hex digits.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(try_from = "String")]
+#[schema(value_type = String, pattern = "^[0-9a-fA-F]{32}$")]
 struct Holder(quorate_types::lease::Holder);
 
 impl TryFrom<String> for Holder {
@@ -97,7 +120,7 @@ impl Visitor<'_> for CountVisitor {
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", expecting = "an operation, such as {\"put\": {...}}")]
 enum OperationFile {
     Put {
@@ -114,6 +137,7 @@ enum OperationFile {
     Delete {
         key: Bytes,
     },
+    /// Without `expect`, it succeeds only if the key is not set.
     Cas {
         key: Bytes,
         expect: Option<Bytes>,
@@ -128,7 +152,9 @@ enum OperationFile {
         name: Bytes,
         holder: Holder,
         #[serde(rename = "lasts-ms")]
+        #[schema(schema_with = Count::schema_above_zero)]
         lasts_ms: Count,
+        #[schema(nullable = false)]
         about: Option<Bytes>,
     },
     Release {
@@ -137,17 +163,46 @@ enum OperationFile {
     },
     Guard {
         name: Bytes,
+        #[schema(schema_with = Count::schema)]
         fence: Count,
     },
     Holds {
         name: Bytes,
     },
-    /// Removes `key` after `lasts_ms` milliseconds of ledger time.
+    /// Removes `key` after `lasts-ms` milliseconds of ledger time.
     Expire {
         key: Bytes,
         #[serde(rename = "lasts-ms")]
+        #[schema(schema_with = Count::schema_above_zero)]
         lasts_ms: Count,
     },
+}
+
+/// Stands for [`OperationFile`] in the schema, because utoipa ignores `deny_unknown_fields` on an enum.
+struct ClosedOperation;
+
+impl PartialSchema for ClosedOperation {
+    fn schema() -> RefOr<openapi::Schema> {
+        fn close(schema: &mut RefOr<openapi::Schema>) {
+            match schema {
+                RefOr::T(openapi::Schema::OneOf(choice)) => choice.items.iter_mut().for_each(close),
+                RefOr::T(openapi::Schema::Object(object)) if !object.properties.is_empty() => {
+                    object.additional_properties = Some(Box::new(AdditionalProperties::FreeForm(false)));
+                    object.properties.values_mut().for_each(close);
+                }
+                _ => {}
+            }
+        }
+        let mut schema = OperationFile::schema();
+        close(&mut schema);
+        schema
+    }
+}
+
+impl ToSchema for ClosedOperation {
+    fn schemas(parts: &mut Vec<(String, RefOr<openapi::Schema>)>) {
+        OperationFile::schemas(parts);
+    }
 }
 
 impl From<OperationFile> for Operation {
@@ -193,8 +248,10 @@ pub(crate) fn parse(text: &str) -> Result<Operations> {
 
 #[cfg(test)]
 mod tests {
-    use super::parse;
+    use super::{SCHEMA, parse};
+    use crate::schema::Catalogue;
     use quorate_client::Operation;
+    use serde_json::json;
 
     #[test]
     fn operations_are_read() {
@@ -215,6 +272,30 @@ mod tests {
             Operation::Expire { key, lasts_ms: 5_000 },
         ];
         assert_eq!(parse(text).expect("it is valid").0, expected);
+    }
+
+    #[test]
+    fn the_schema_refuses_mistakes() {
+        let schema =
+            jsonschema::validator_for(&Catalogue(vec![SCHEMA]).find("transaction").unwrap()).unwrap();
+        let holder = "aB".repeat(16);
+        for (operation, is_valid) in [
+            (json!({ "put-if-absent": { "key": "a", "value": { "hex": "00" } } }), true),
+            (json!({ "cas": { "key": "a", "value": "1" } }), true),
+            (json!({ "cas": { "key": "a", "expect": null, "value": "1" } }), true),
+            (json!({ "acquire": { "name": "n", "holder": holder, "lasts-ms": "1" } }), true),
+            (json!({ "guard": { "name": "n", "fence": 0 } }), true),
+            (json!({ "put": { "key": "a" } }), false),
+            (json!({ "put": { "key": "a", "value": [1] } }), false),
+            (json!({ "get": { "key": "a", "value": "1" } }), false),
+            (json!({ "get": { "key": "a" }, "delete": { "key": "a" } }), false),
+            (json!({ "release": { "name": "n", "holder": "me" } }), false),
+            (json!({ "expire": { "key": "a", "lasts-ms": 0 } }), false),
+            (json!({ "expire": { "key": "a" } }), false),
+        ] {
+            assert_eq!(schema.is_valid(&json!({ "operations": [operation] })), is_valid, "{operation}");
+        }
+        assert!(!schema.is_valid(&json!({ "operations": [], "other": 1 })));
     }
 
     #[test]

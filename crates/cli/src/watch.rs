@@ -11,7 +11,7 @@ use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use clap::Args;
 pub(crate) use event::{Event, Place};
-pub(crate) use feed::Feed;
+pub(crate) use feed::{EventId, Feed};
 use quorate_client::{Client, PublicKey, VerifiedBlock};
 use quorate_types::ErrorCode;
 pub(crate) use source::Outage;

@@ -13,6 +13,8 @@ use support::harness::{Net, Place, words};
 
 const KEYS: [&str; 8] = ["k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7"];
 
+const STATE: &str = "select s.*, t.id from state s join transactions t using (height, pos) where";
+
 /// A value or an entry, and who has written it.
 type Write = (String, PublicKey);
 
@@ -127,7 +129,7 @@ impl Doors<'_> {
 
     async fn tell_key(&mut self, key: &str, known: Option<&Write>) {
         let [command, proxy] = self.verify(&ask(&self.net.api(0), &format!("GET /v1/proof/{key}"), "").body);
-        let row = self.sql(&format!("select * from state where app = 'kv' and key = '{key}'")).pop();
+        let row = self.sql(&format!("{STATE} s.app = 'kv' and key = '{key}'")).pop();
         let history = self.command(&format!("history {key} --limit 1"))["writes"][0].clone();
         let told = [
             self.command(&format!("kv get {key}")),
@@ -173,7 +175,7 @@ impl Doors<'_> {
     }
 
     fn tell_coord(&mut self, etcd: &proxy::Proxy, key: &str, known: Option<&Write>) {
-        let row = self.sql(&format!("select * from state where app = 'coord' and key = '{key}'")).pop();
+        let row = self.sql(&format!("{STATE} s.app = 'coord' and key = '{key}'")).pop();
         assert_eq!(etcd.get(key)["kvs"][0]["value"], json!(known.map(|(value, _)| base64(value))), "{key}");
         assert_eq!(row.clone().unwrap_or_default()["value"], json!(known.map(|(value, _)| value)), "{key}");
         if let Some(((value, writer), row)) = known.zip(row) {
@@ -186,7 +188,7 @@ impl Doors<'_> {
     }
 
     async fn tell_contract(&mut self) {
-        let rows = self.sql("select * from state where app = 'count'");
+        let rows = self.sql(&format!("{STATE} s.app = 'count'"));
         assert!(!rows.is_empty());
         for row in rows {
             let (key, value) = (column(&row, "key"), column(&row, "value"));

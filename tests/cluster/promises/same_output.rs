@@ -26,6 +26,20 @@ const ONLINE: &str = "kv list; kv list --limit 2; kv list --consistency agreed; 
     receipt verify proof.json; operator list; role list; role show default; proposal list; rules show; block show
     sql query select(value)from(state)";
 
+/// Blanks what depends on the clock: how long a check took, and a budget's use.
+fn steady(text: &str) -> String {
+    let line = |line: &str| match line.split_once("\": ") {
+        Some((name, value)) if name.ends_with("seconds") || name.ends_with("\"used") => {
+            format!("{name}\": 0{}\n", if value.ends_with(',') { "," } else { "" })
+        }
+        _ if line.starts_with("  valid: ") || line.starts_with("  budget ") => {
+            format!("{}\n", line.rsplit_once(", ").map_or(line, |(kept, _)| kept))
+        }
+        _ => format!("{line}\n"),
+    };
+    text.split('\n').map(line).collect()
+}
+
 struct Both<'p> {
     net: Net<'p>,
     differences: Vec<String>,
@@ -40,7 +54,7 @@ impl Both<'_> {
             let print = |mut command: std::process::Command| {
                 let output = command.current_dir(self.net.dir()).output().unwrap();
                 assert!(output.status.code() != Some(2), "{line}: {output:?}");
-                (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+                (output.status.code(), steady(&String::from_utf8_lossy(&output.stdout)))
             };
             let both =
                 || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&arguments)];
@@ -84,7 +98,7 @@ fn commands_print_for_stored_ledgers_what_the_last_release_prints() {
         until("all vote", || both.net.status().0);
         both.run_all(ONLINE);
         for key in both.names("kv list --limit 4", "entries", "key") {
-            both.run_all(&format!("kv get {key}; kv get {key} --consistency local; history {key}"));
+            both.run_all(&format!("kv get {key} --consistency local; history {key}"));
             both.run_all(&format!(
                 "kv get {key} --consistency current --receipt proof.json; receipt verify proof.json"
             ));

@@ -23,10 +23,10 @@ fn the_tests_reuse_the_build_of_cargo_run() {
 #[test]
 fn the_installed_program_has_no_feature_for_tests() {
     for package in packages("-p quorate -e no-dev") {
-        // The HTTP server of `api` is the only feature that is not for tests.
+        // Only the features of `api` are not for tests.
         let has_features = package.starts_with("quorate") && !package.ends_with("[]");
         let has_features =
-            has_features && !(package.starts_with("quorate-api ") && package.ends_with("[server]"));
+            has_features && !(package.starts_with("quorate-api ") && package.ends_with("[json,server]"));
         assert!(!has_features && !package.contains("test-util"), "{package}");
     }
 }

@@ -20,7 +20,7 @@ use crate::context::Context;
 use crate::failure::Result;
 use crate::options::KeyUse;
 use crate::runtime::online;
-use crate::schema::{Derived, Document};
+use crate::schema::Schema;
 use app::App;
 use block::Block;
 use clap::Subcommand;
@@ -91,7 +91,7 @@ pub(crate) enum Command {
 }
 
 /// The documents that these commands write.
-pub(super) const DOCUMENTS: &[&[Document]] = &[
+pub(super) const DOCUMENTS: &[&[Schema]] = &[
     tx::DOCUMENTS,
     bench::DOCUMENTS,
     kv::DOCUMENTS,
@@ -107,8 +107,6 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     reader::DOCUMENTS,
     sql::DOCUMENTS,
 ];
-
-pub(super) const DERIVED: &[Derived] = sql::DERIVED;
 
 impl Command {
     pub(super) fn key_use(&self) -> KeyUse {

@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::failure::Result;
 use crate::guarded::{self, Rest};
 use crate::options::KeyUse;
-use crate::schema::{Catalogue, Document};
+use crate::schema::{Catalogue, Schema};
 use clap::Subcommand;
 
 // Neither this enum nor the enum of a group has a doc comment, because clap would show it as the
@@ -55,7 +55,7 @@ pub(crate) struct Group {
     pub(crate) heading: &'static str,
     /// Whether the group has the command of this name.
     pub(crate) has: fn(&str) -> bool,
-    documents: &'static [&'static [Document]],
+    documents: &'static [&'static [Schema]],
 }
 
 pub(crate) const GROUPS: [Group; 4] = [
@@ -96,8 +96,7 @@ pub(crate) fn run(context: &Context, command: Command, program: fn() -> clap::Co
 
 /// The documents that any command writes.
 fn documents() -> Catalogue {
-    let tables = GROUPS.iter().flat_map(|group| group.documents.concat()).collect();
-    Catalogue { tables, derived: [ledger::DERIVED, operate::DERIVED].concat() }
+    Catalogue(GROUPS.iter().flat_map(|group| group.documents.concat()).collect())
 }
 
 #[cfg(test)]

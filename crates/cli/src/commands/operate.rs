@@ -21,12 +21,11 @@ mod verify;
 mod why;
 
 use crate::context::Context;
-use crate::diagnosis::documents::Why;
+use crate::diagnosis::documents::WHY;
 use crate::failure::Result;
-use crate::governance::documents::{ProposalList, ProposalShown, Withdrawn};
 use crate::options::KeyUse;
 use crate::runtime::online;
-use crate::schema::{Derived, Document};
+use crate::schema::Schema;
 use access::{Access, Operators};
 use clap::Subcommand;
 use key::Key;
@@ -118,7 +117,7 @@ pub(crate) enum Command {
 }
 
 /// The documents that these commands write.
-pub(super) const DOCUMENTS: &[&[Document]] = &[
+pub(super) const DOCUMENTS: &[&[Schema]] = &[
     key::DOCUMENTS,
     tls::DOCUMENTS,
     password::DOCUMENTS,
@@ -133,17 +132,7 @@ pub(super) const DOCUMENTS: &[&[Document]] = &[
     reopen::DOCUMENTS,
     verify::DOCUMENTS,
     debug::DOCUMENTS,
-];
-
-/// The documents that derive their schemas.
-pub(super) const DERIVED: &[Derived] = &[
-    Derived::of::<status::Status>(),
-    Derived::of::<health::Health>(),
-    Derived::of::<Why>(),
-    Derived::of::<ProposalList>(),
-    Derived::of::<ProposalShown>(),
-    Derived::of::<Withdrawn>(),
-    Derived::of::<etcd::Copied>(),
+    &[status::STATUS.schema(), health::HEALTH.schema(), WHY.schema(), etcd::ETCD_COPY.schema()],
 ];
 
 impl Command {

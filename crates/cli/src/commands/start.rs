@@ -7,7 +7,7 @@ mod testnet;
 
 use crate::context::Context;
 use crate::failure::Result;
-use crate::schema::Document;
+use crate::schema::Schema;
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
@@ -42,7 +42,7 @@ pub(crate) enum Command {
 }
 
 /// The documents that these commands write.
-pub(super) const DOCUMENTS: &[&[Document]] = &[testnet::DOCUMENTS, console::DOCUMENTS, proxy::DOCUMENTS];
+pub(super) const DOCUMENTS: &[&[Schema]] = &[testnet::DOCUMENTS, console::DOCUMENTS, proxy::DOCUMENTS];
 
 /// Call this on the main thread. `dev` and `testnet` start replicas, and the kernel kills a replica
 /// when the thread that started it ends.

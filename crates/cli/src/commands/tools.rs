@@ -6,8 +6,8 @@ mod schema;
 mod version;
 
 use crate::context::Context;
-use crate::failure::Result;
-use crate::schema::{Catalogue, Document};
+use crate::failure::{ERROR, Result};
+use crate::schema::{Catalogue, Schema};
 use clap::Subcommand;
 use std::path::PathBuf;
 
@@ -38,8 +38,9 @@ pub(crate) enum Command {
     Version,
 }
 
-/// The documents that these commands write.
-pub(super) const DOCUMENTS: &[&[Document]] = &[explain::DOCUMENTS, schema::DOCUMENTS, version::DOCUMENTS];
+/// The documents that these commands write, and that of any command that fails.
+pub(super) const DOCUMENTS: &[&[Schema]] =
+    &[explain::DOCUMENTS, schema::DOCUMENTS, version::DOCUMENTS, &[ERROR.schema()]];
 
 /// `program` defines the whole command line, and `documents` lists what all its commands write.
 pub(super) fn run(

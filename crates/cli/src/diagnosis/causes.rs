@@ -21,7 +21,7 @@ use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT, TwoResults, tone_o
 use crate::diagnosis::survey::{Report, Roster, Survey};
 use crate::diagnosis::traffic::Link;
 use crate::failure::Result;
-use crate::schema::{ALL_UNPROVEN, Typed};
+use crate::schema::ALL_UNPROVEN;
 pub(crate) use links::CONNECT_LIMIT;
 use quorate_client::{Cause, Reason};
 use quorate_proof::TrustRoot;
@@ -145,7 +145,7 @@ pub(crate) fn compare(
         _ => 0,
     };
     let lines = now.lines(Line::new(tone_of(exit), verdict), &findings);
-    Diagnosis { document: why.document(), lines, links, exit, is_connecting: now.is_connecting() }
+    Diagnosis { document: documents::WHY.of(&why), lines, links, exit, is_connecting: now.is_connecting() }
 }
 
 fn verdict(commits: Commits, present: usize, quorum: usize) -> String {

@@ -1,8 +1,8 @@
 //! Compares the replicas' reported clocks with each other and with the ledger's time.
 
-use crate::clock::millis;
 use quorate_client::v1;
 use quorate_types::Parameters;
+use quorate_types::time::millis;
 use serde::Serialize;
 use std::time::Duration;
 use utoipa::ToSchema;

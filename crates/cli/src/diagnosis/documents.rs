@@ -1,6 +1,6 @@
 //! The JSON document of a diagnosis, and the parts that it shares with that of `status`.
 
-use crate::schema::Typed;
+use crate::schema::Document;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -27,9 +27,7 @@ pub(crate) struct Why {
     pub(super) unproven: &'static [&'static str],
 }
 
-impl Typed for Why {
-    const NAME: &'static str = "why";
-}
+pub(crate) const WHY: Document<Why> = Document::new("why");
 
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Finding {

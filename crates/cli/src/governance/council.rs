@@ -1,6 +1,7 @@
 //! The steps that all operator commands share: checking that the ledger allows a change, proposing
 //! the change, and finding out who else must approve it.
 
+use super::progress::{Approval, More};
 use super::proposal::{Matter, Proposal};
 use super::roles::outlook::Outlook;
 use super::roles::{Step, steps};
@@ -13,7 +14,6 @@ use quorate_client::{Access, AccessSettings, Client, OperatorKey, ProvenOutcome}
 use quorate_crypto::public_key_to_text;
 use quorate_types::roles::LedgerChange;
 use quorate_types::{AccessChange, ErrorCode, PublicKey, TransactionId, rules};
-use serde_json::{Value, json};
 
 pub(crate) struct Council {
     context: Context,
@@ -151,7 +151,7 @@ impl Council {
     }
 
     pub(crate) async fn decide_all(&self, changes: Vec<AccessChange>) -> Result {
-        self.decide_with(changes.into_iter().map(Into::into).collect(), json!({})).await
+        self.decide_with(changes.into_iter().map(Into::into).collect(), None).await
     }
 
     /// Proposes `changes` of applications, roles or budgets, unless the ledger would refuse them. Warns
@@ -174,11 +174,11 @@ impl Council {
             warnings.extend(new);
         }
         warnings.iter().for_each(|warning| self.context.output.note(format!("warning: {warning}")));
-        self.decide_with(changes, json!({ "warnings": warnings })).await
+        self.decide_with(changes, Some(More::Roles { warnings })).await
     }
 
     /// Proposes `changes`, and prints the outcome. `more` holds extra fields for the JSON output.
-    pub(crate) async fn decide_with(&self, changes: Vec<LedgerChange>, more: Value) -> Result {
+    pub(crate) async fn decide_with(&self, changes: Vec<LedgerChange>, more: Option<More>) -> Result {
         let words = words::changes(&changes, &self.names_in(&changes).await?, &self.operators);
         let waiting = self.waiting().await?;
         for (id, same) in waiting.into_iter().filter(|(_, waiting)| *waiting == changes) {
@@ -219,7 +219,7 @@ impl Council {
     }
 
     /// Approves `proposal`, and prints the outcome.
-    pub(crate) async fn approve(self, proposal: &Proposal, voters: &Voters, more: Value) -> Result {
+    pub(crate) async fn approve(self, proposal: &Proposal, voters: &Voters, approval: Approval) -> Result {
         let is_last = voters.count(proposal) + 1 >= usize::from(voters.need);
         let leaves = is_last && matches!(&proposal.matter, Matter::Access(all) if self.removes_own_key(all));
         let done = submit_call(&self.context, self.client.access().approve(proposal.id)).await?;
@@ -227,6 +227,7 @@ impl Council {
         // read the ledger, the earlier number must do.
         let after = self.client.access().since(done.verified.height.get()).settings().await;
         let settings = after.unwrap_or(self.settings);
+        let more = Some(More::Approval(approval));
         Self { settings, ..self }
             .conclude(&[proposal.id], &done, (&voters.words(proposal), more), leaves)
             .await
@@ -241,9 +242,9 @@ impl Council {
         proposals: &[TransactionId],
         done: &ProvenOutcome,
         words: &str,
-        more: Value,
+        more: More,
     ) -> Result {
-        self.conclude(proposals, done, (words, more), false).await
+        self.conclude(proposals, done, (words, Some(more)), false).await
     }
 
     /// Like [`Council::report`]. `leaves` says that `done` has removed the key that signed it, with
@@ -252,14 +253,13 @@ impl Council {
         &self,
         proposals: &[TransactionId],
         done: &ProvenOutcome,
-        (words, more): (&str, Value),
+        (words, more): (&str, Option<More>),
         leaves: bool,
     ) -> Result {
         let Self { context, client, .. } = self;
         let (id, height) = (*proposals.last().expect("there must be a proposal"), done.verified.height.get());
-        let own = json!({ "schema": "quorate.access.change.v1", "change": words });
         let print = |stage: &Stage| {
-            let document = stage.document((id, height), self.settings.approvals, [&own, &more]);
+            let document = stage.progress(words, height, self.settings.approvals).of_access(id, more.clone());
             context.output.data(&document, || match (stage, proposals.len()) {
                 (Stage::From(from), _) => format!("{words} (from block {from} on)"),
                 (Stage::Pending(proposal, voters), 1) => {

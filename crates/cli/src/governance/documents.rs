@@ -1,7 +1,7 @@
 //! The JSON of proposals. A field with two `Option`s may be missing, or null.
 
-use crate::outcome::{Bytes, LeaseDocument};
-use crate::schema::Typed;
+use crate::schema::{Document, LeaseDocument};
+use quorate_api::json::Bytes;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -17,9 +17,7 @@ pub(crate) struct ProposalList {
     pub(crate) unproven: &'static [&'static str],
 }
 
-impl Typed for ProposalList {
-    const NAME: &'static str = "proposal.list";
-}
+pub(crate) const PROPOSAL_LIST: Document<ProposalList> = Document::new("proposal.list");
 
 /// A proposal, all that it changes, and what became of it.
 #[derive(Serialize, ToSchema)]
@@ -38,9 +36,7 @@ pub(crate) struct ProposalShown {
     pub(crate) unproven: &'static [&'static str],
 }
 
-impl Typed for ProposalShown {
-    const NAME: &'static str = "proposal.show";
-}
+pub(crate) const PROPOSAL_SHOW: Document<ProposalShown> = Document::new("proposal.show");
 
 /// A proposal that its proposer has taken back.
 #[derive(Serialize, ToSchema)]
@@ -51,9 +47,8 @@ pub(crate) struct Withdrawn {
     pub(crate) change: String,
 }
 
-impl Typed for Withdrawn {
-    const NAME: &'static str = "proposal.withdraw";
-}
+pub(crate) const PROPOSAL_WITHDRAW: Document<Withdrawn> = Document::new("proposal.withdraw");
+pub(crate) const MEMBER_WITHDRAW: Document<Withdrawn> = Document::new("member.withdraw");
 
 /// Who has proposed a change, and who has approved it.
 #[derive(Default, Serialize, ToSchema)]

@@ -2,13 +2,13 @@
 
 use super::raising::proposals::{if_any, in_words};
 use super::{seats, words};
-use crate::clock::wall_ms;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use quorate_client::governance::Raises;
 use quorate_client::raises::{RaisePlan, RaiseProposal};
 use quorate_client::{Access, ChangeProposal, Client, Freshness, OperatorKey, ProvenOutcome, ProvenRead};
+use quorate_system::wall_ms;
 use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::{
     Change, ErrorCode, Governance, LedgerTime, Pending, PublicKey, StateKey, TransactionId, governance, rules,

@@ -1,15 +1,13 @@
 //! Reads a list from one gateway, or from f + 1 members that agree.
 
-use super::{end, source, tell_rest};
+use super::{Next, Source, Tail, note_agreed, note_rest, source, tail};
 use crate::context::Context;
 use crate::failure::Result;
-use crate::output::List;
 use clap::Args;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::v1::{Answer, ReadLocalResponse};
 use quorate_client::{AgreedPager, Client, LocalRead, Pager};
-use serde_json::{Value, json};
 
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
@@ -61,17 +59,19 @@ impl Lister {
     }
 
     /// Like [`source`].
-    pub(crate) fn source(&self, context: &Context, schema: &str, endpoint: &str) -> Value {
-        match self {
-            Self::Local(pager) => source(context, schema, endpoint, pager),
-            Self::Agreed(pager) => agreed(context, schema, pager.height()),
-        }
+    pub(crate) fn source(&self, context: &Context, endpoint: &str) -> Source {
+        let height = match self {
+            Self::Local(pager) => return source(context, endpoint, pager),
+            Self::Agreed(pager) => pager.height(),
+        };
+        note_agreed(context, height);
+        Source { height, consistency: "agreed", current: true, unproven: None }
     }
 
-    /// Like [`end`], for a list that `--after` continues.
-    pub(crate) fn end(&self, context: &Context, list: List<'_>, next: Option<(Value, String)>) {
+    /// Like [`tail`], for a list that `--after` continues.
+    pub(crate) fn tail(&self, context: &Context, next: Option<(Next, String)>) -> Tail {
         let (height, is_snapshot) = match self {
-            Self::Local(pager) => return end(context, (Some(list), pager.heights()), "--after", next),
+            Self::Local(pager) => return tail(context, pager.heights(), "--after", next),
             Self::Agreed(pager) => (pager.height(), pager.is_snapshot()),
         };
         if !is_snapshot {
@@ -80,14 +80,7 @@ impl Lister {
                  may show a transaction only in part. To get one moment, list fewer entries, or while no client writes"
             ));
         }
-        let mut tail = json!({ "snapshot": is_snapshot, "first_height": height, "last_height": null });
-        tell_rest(context, &mut tail, "--after", next);
-        list.end(&tail);
+        let next = next.inspect(|(_, text)| note_rest(context, "--after", text)).map(|(next, _)| next);
+        Tail { snapshot: is_snapshot, first_height: height, last_height: None, more: next.is_some(), next }
     }
-}
-
-/// Says that an answer is agreed, and returns the JSON fields that say the same.
-pub(crate) fn agreed(context: &Context, schema: &str, height: u64) -> Value {
-    context.output.note(format!("agreed: f + 1 members have signed this for block {height} or a later one"));
-    json!({ "schema": schema, "height": height, "consistency": "agreed", "current": true })
 }

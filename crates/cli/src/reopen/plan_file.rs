@@ -9,6 +9,7 @@ use super::inputs::Choices;
 use crate::names::word;
 use quorate_crypto::{public_key_from_text, public_key_to_text};
 use quorate_proof::genesis_file::time_text;
+use quorate_types::text_file::line_at;
 use quorate_types::{Digest, GenesisMember, LedgerId, LedgerTime, NamedKey, PublicKey, Seq, Signature};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -184,10 +185,8 @@ impl Plan {
     }
 
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let located = |error: toml::de::Error| {
-            let before = error.span().and_then(|span| text.get(..span.start));
-            format!("line {}: {}", before.map_or(1, |before| before.split('\n').count()), error.message())
-        };
+        let located =
+            |error: toml::de::Error| format!("line {}: {}", line_at(text, error.span()), error.message());
         if text.contains("PRIVATE KEY") {
             return Err("the file holds a private key, which must not leave its owner".to_owned());
         }

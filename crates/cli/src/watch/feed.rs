@@ -8,17 +8,28 @@ use super::source::{after_outages, next_height};
 use crate::archive::or_way;
 use crate::context::Context;
 use crate::failure::Result;
+use crate::schema::extend;
 use quorate_client::{Client, ClientError};
 use quorate_types::ErrorCode;
-use serde_json::json;
+use serde::Serialize;
 use sha2::{Digest, Sha256};
 use std::fs::File;
 use std::os::fd::AsFd;
 use std::time::Duration;
 use tokio::time::Instant;
+use utoipa::ToSchema;
 
 /// How often blocks without events move the cursor. If they never did, pruning would overtake it.
 const QUIET_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the feed adds to the document of every event.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct EventId {
+    /// Only with `--cursor`. An event that comes again has the same id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    id: Option<String>,
+}
 
 pub(crate) struct Feed<'a> {
     context: &'a Context,
@@ -110,9 +121,7 @@ impl<'a> Feed<'a> {
 
     async fn pass_on(&self, height: u64, event: &mut Event) -> Result {
         let (output, id) = (self.context.output, self.id(height, &event.place));
-        if self.cursor.is_some() {
-            event.document["id"] = json!(id);
-        }
+        extend(&mut event.document, &EventId { id: self.cursor.is_some().then(|| id.clone()) });
         match event.line.take() {
             Some(line) => output.event(&event.document, || line),
             None => output.bytes_of(&event.document, &event.value),

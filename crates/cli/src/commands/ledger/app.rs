@@ -1,5 +1,6 @@
 //! `quorate app`: lists, adds and upgrades applications, and reads the state of one other than `kv`.
 
+mod documents;
 mod keys;
 
 use crate::checks::application;
@@ -11,13 +12,12 @@ use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
 use crate::governance::wait::Wait;
 use crate::names::{self, word};
-use crate::output::{bytes, time};
-use crate::schema::{Document, LIST};
+use crate::schema::{Schema, Time};
 use clap::Subcommand;
+use documents::{APP_GET, APP_KEYS, APP_LIST, Application, Applications, Got, Pair};
 use quorate_client::{Client, ErrorCode};
 use quorate_types::roles::LedgerChange;
 use quorate_types::{StateKey, coord, operation};
-use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
@@ -107,11 +107,10 @@ async fn list(context: &Context) -> Result {
     let (settings, names) = tokio::try_join!(access.settings(), access.applications())?;
     let trust = client.trust();
     let origin = |name: &String| if *name == trust.genesis().app { "genesis" } else { "added" };
-    let entries: Vec<_> = names.iter().map(|name| json!({ "name": name, "origin": origin(name) })).collect();
-    let document = json!({
-        "schema": "quorate.app.list.v1", "height": settings.height, "applications": entries,
-        "unproven": ["completeness"],
-    });
+    let applications =
+        names.iter().map(|name| Application { name: name.clone(), origin: origin(name) }).collect();
+    let document =
+        APP_LIST.of(&Applications { height: settings.height, applications, unproven: &["completeness"] });
     let rows: Vec<_> = names.iter().map(|name| vec![word(name), origin(name).to_owned()]).collect();
     context.output.table(&document, "applications", &["NAME", "ORIGIN"], &rows);
     Ok(())
@@ -167,25 +166,15 @@ async fn get(
             .why(format!("proven absent in block {} by {signers} members", header.height))
             .fix("check the key: the source code of the application says which keys it sets"));
     };
-    let document = json!({
-        "schema": "quorate.app.get.v1",
-        "application": application,
-        "key": bytes(&key),
-        "value": bytes(value),
-        "height": header.height.get(),
-        "block_time": time(header.time.0),
-        "signers": signers,
+    let document = APP_GET.of(&Got {
+        application,
+        pair: Pair::of(&key, value),
+        height: header.height.get(),
+        block_time: Time::of(header.time.0),
+        signers,
     });
     context.output.value(&document, value);
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "app.get",
-        &[("application", "string"), ("key", "bytes"), ("value", "bytes"), ("height", "integer")],
-        &[("block_time", "time"), ("signers", "integer")],
-    ),
-    ("app.keys", LIST, &[("application", "string"), ("entries", "[{key: bytes, value: bytes}]")]),
-    ("app.list", &[("height", "integer"), ("applications", "[{name: string, origin: any}]")], &[]),
-];
+pub(super) const DOCUMENTS: &[Schema] = &[APP_GET.schema(), APP_KEYS.schema(), APP_LIST.schema()];

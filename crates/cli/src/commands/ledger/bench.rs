@@ -1,5 +1,6 @@
 //! `quorate tx bench`: measures throughput and latency, from signing to the *verified* receipt.
 
+mod document;
 mod floor;
 mod load;
 mod measured;
@@ -9,7 +10,7 @@ use crate::checks::{application, has_keys};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::options::{duration, size};
-use crate::schema::Document;
+use crate::schema::Schema;
 use clap::Args;
 use load::{Load, READ_KEYS, closed_loop, open_loop, read_key, writer_loop};
 use measured::Measured;
@@ -201,43 +202,7 @@ fn loads(context: &Context, client: &Client, options: &Bench, app: &str) -> Resu
     Ok((0..options.clients).map(load).collect())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "tx.bench",
-    &[
-        ("n", "integer"),
-        ("f", "integer"),
-        ("quorum", "integer"),
-        ("block_max_txs", "integer"),
-        ("block_max_bytes", "integer"),
-        ("window", "integer"),
-        ("checkpoint_every", "integer"),
-        ("depth", "integer"),
-        ("clients", "integer"),
-        ("operations_per_tx", "number"),
-        ("txs_per_block", "number"),
-        ("keys", "integer"),
-        ("size", "integer"),
-        ("loop", "string"),
-        ("seconds", "number"),
-        ("committed", "integer"),
-        ("others", "integer"),
-        ("reasons", "{*: integer}"),
-        ("throughput", "number"),
-        ("blocks", "integer"),
-        ("latency_ms", "{p50: number, p90: number, p99: number, p999: number, max: number}"),
-        ("replica_cpu_seconds_per_1000_txs", "number"),
-    ],
-    &[
-        ("floor?", "{verify_single_per_core_s: any, verify_batch_per_core_s: any, syncs_per_s: any}"),
-        ("reads", "any"),
-        ("unit?", "string"),
-        (
-            "writer?",
-            "{transactions: integer, writes_per_tx: number,
-              replica_cpu_seconds_per_1000_writes: number}",
-        ),
-    ],
-)];
+pub(super) const DOCUMENTS: &[Schema] = &[document::TX_BENCH.schema()];
 
 #[cfg(test)]
 mod tests {

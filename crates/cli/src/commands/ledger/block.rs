@@ -2,17 +2,19 @@
 //! trust.
 
 use crate::archive::{note_way, or_way};
-use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
+use crate::commands::ledger::tx::{Contents, operation_texts, result_text};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::output::{Format, short, time};
-use crate::pages::tell_rest;
-use crate::schema::{Document, Fields};
+use crate::pages::note_rest;
+use crate::schema::{Document, Hash, Schema, Sender, Time};
+use crate::watch::EventId;
 use crate::watch::{Event, Watch, blocks, senders};
 use clap::Subcommand;
 use quorate_client::{Client, VerifiedBlock};
-use serde_json::{Value, json};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Block {
@@ -48,18 +50,16 @@ pub(crate) async fn run(context: &Context, command: Block) -> Result {
             let block = or_way(&client, client.block(height).await).await?;
             let names = KeyNames::of(&client, senders(&block)).await;
             let mut document = document(&client, &block, &names);
-            document["schema"] = json!("quorate.block.show.v1");
-            for (at, (_, signed, result)) in block.transactions.iter().enumerate() {
-                add_contents(&mut document["transactions"][at], &signed.transaction, result);
+            for (included, (_, signed, result)) in document.transactions.iter_mut().zip(&block.transactions) {
+                included.contents = Some(Contents::of(&signed.transaction, result));
             }
-            context.output.data(&document, || text(&client, &block, &names));
+            context.output.data(&BLOCK_SHOW.of(&document), || text(&client, &block, &names));
             Ok(())
         }
         Block::List { from, limit } => list(context, &client, from, limit).await,
         Block::Watch { watch } => {
             let event = |block: &VerifiedBlock, (), place, names: &KeyNames| {
-                let mut document = document(&client, block, names);
-                document["schema"] = json!("quorate.block.watch.v1");
+                let document = BLOCK_WATCH.of(&document(&client, block, names));
                 let (header, count) = (&block.header, block.transactions.len());
                 let line = Some(format!("{}  {}  {count} transactions", header.height, time(header.time.0)));
                 let (key, value) = (Vec::new(), block.hash.to_string().into_bytes());
@@ -121,8 +121,10 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
         documents.reverse();
         rows.reverse();
     }
-    let mut document = json!({ "schema": "quorate.block.list.v1", "blocks": documents });
-    tell_rest(context, &mut document, "--from-block", rest.map(|height| (json!(height), height.to_string())));
+    if let Some(height) = rest {
+        note_rest(context, "--from-block", &height.to_string());
+    }
+    let document = BLOCK_LIST.of(&BlockList { blocks: documents, more: rest.is_some(), next: rest });
     context.output.table(&document, "blocks", &["BLOCK", "TIME", "TXS", "HASH", "SIGNED BY"], &rows);
     Ok(())
 }
@@ -145,31 +147,28 @@ fn signers(client: &Client, block: &VerifiedBlock) -> Vec<String> {
     signers.iter().filter_map(|signer| members.get(*signer)).map(|member| member.name.clone()).collect()
 }
 
-fn document(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> Value {
+fn document(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> BlockDocument {
     let header = &block.header;
-    let transactions: Vec<Value> = block
-        .transactions
-        .iter()
-        .map(|(id, signed, result)| {
-            let mut included = json!({ "txid": id.to_string(), "result": result_text(result) });
-            names.add_sender(&mut included, &signed.transaction.sender);
-            included
-        })
-        .collect();
-    json!({
-        "height": header.height.get(),
-        "hash": block.hash.to_string(),
-        "parent": header.parent.to_string(),
-        "time": time(header.time.0),
-        "transactions_root": header.transactions_root.to_string(),
-        "results_root": header.results_root.to_string(),
-        "state_root": header.state_root.to_string(),
-        "batch_digest": header.batch_digest.to_string(),
-        "epoch": header.epoch.get(),
-        "signers": signers(client, block),
-        "certified": true,
-        "transactions": transactions,
-    })
+    let transactions = block.transactions.iter().map(|(id, signed, result)| Included {
+        txid: Hash::of(id),
+        result: result_text(result),
+        sender: names.sender(&signed.transaction.sender),
+        contents: None,
+    });
+    BlockDocument {
+        height: header.height.get(),
+        hash: Hash::of(block.hash),
+        parent: Hash::of(header.parent),
+        time: Time::of(header.time.0),
+        transactions_root: Hash::of(header.transactions_root),
+        results_root: Hash::of(header.results_root),
+        state_root: Hash::of(header.state_root),
+        batch_digest: Hash::of(header.batch_digest),
+        epoch: header.epoch.get(),
+        signers: signers(client, block),
+        certified: true,
+        transactions: transactions.collect(),
+    }
 }
 
 fn text(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> String {
@@ -194,30 +193,48 @@ fn text(client: &Client, block: &VerifiedBlock, names: &KeyNames) -> String {
     lines.join("\n")
 }
 
-const BLOCK: Fields = &[
-    ("height", "integer"),
-    ("hash", "hash"),
-    ("parent", "hash"),
-    ("time", "time"),
-    ("transactions_root", "hash"),
-    ("results_root", "hash"),
-    ("state_root", "hash"),
-    ("batch_digest", "hash"),
-    ("epoch", "integer"),
-    ("signers", "strings"),
-    ("certified", "boolean"),
-    (
-        "transactions",
-        "[{txid: hash, result: string, sender: string, sender_name: any, unproven?: strings,
-          app?: string, operations?: [operation]|null, payload?: bytes}]",
-    ),
-];
+#[derive(Serialize, ToSchema)]
+struct BlockDocument {
+    height: u64,
+    hash: Hash,
+    parent: Hash,
+    time: Time,
+    transactions_root: Hash,
+    results_root: Hash,
+    state_root: Hash,
+    batch_digest: Hash,
+    epoch: u64,
+    signers: Vec<String>,
+    certified: bool,
+    transactions: Vec<Included>,
+}
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("block.list", &[("blocks", "[block.show]")], &[("more", "boolean"), ("next", "any")]),
-    ("block.show", BLOCK, &[]),
-    ("block.watch", BLOCK, &[("id?", "string")]),
-];
+/// A transaction of the block. Only `block show` prints `app`, `operations` and `payload`.
+#[derive(Serialize, ToSchema)]
+struct Included {
+    txid: Hash,
+    result: String,
+    #[serde(flatten)]
+    sender: Sender,
+    #[serde(flatten)]
+    contents: Option<Contents>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct BlockList {
+    blocks: Vec<BlockDocument>,
+    more: bool,
+    /// The value for `--from-block` that continues the list.
+    #[schema(required)]
+    next: Option<u64>,
+}
+
+const BLOCK_LIST: Document<BlockList> = Document::new("block.list");
+const BLOCK_SHOW: Document<BlockDocument> = Document::new("block.show");
+const BLOCK_WATCH: Document<BlockDocument> = Document::new("block.watch");
+
+pub(super) const DOCUMENTS: &[Schema] =
+    &[BLOCK_LIST.schema(), BLOCK_SHOW.schema(), BLOCK_WATCH.schema_with::<EventId>()];
 
 #[cfg(test)]
 mod tests {

@@ -2,6 +2,7 @@
 //! transaction.
 
 mod csv;
+mod documents;
 mod entry;
 mod feed;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -25,16 +26,16 @@ mod tests;
 mod twice;
 
 use crate::checks::has_keys;
-use crate::clock::millis;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::options::duration;
 use crate::output::Output;
 use clap::{Args, value_parser};
+pub(super) use documents::DOCUMENTS;
 use input::{Content, Reading};
 use quorate_types::rules;
+use quorate_types::time::millis;
 use reader::{Job, Order};
-pub(super) use report::DOCUMENTS;
 use report::Report;
 use source::Source;
 use std::path::{Path, PathBuf};

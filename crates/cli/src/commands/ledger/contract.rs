@@ -2,10 +2,11 @@
 //!
 //! `project` makes and builds a project with cargo, by the settings of `recipe`. `replay` repeats its
 //! tests in the sandbox, on the ledger of `stand_in`. `deploy` proposes changes, `call` sends and watches calls, and `show` lists
-//! what runs. The SDK and the templates are in this crate's folder `contract`.
+//! what runs. `documents` has their JSON. The SDK and the templates are in this crate's folder `contract`.
 
 mod call;
 mod deploy;
+mod documents;
 mod project;
 mod recipe;
 mod replay;
@@ -19,7 +20,8 @@ use crate::failure::Result;
 use crate::outcome::Write;
 use crate::pages::Consistency;
 use crate::runtime::online;
-use crate::schema::{Document, Fields, SENDER, WRITTEN};
+use crate::schema::Schema;
+use crate::watch::EventId;
 use crate::watch::Watch;
 use call::Request;
 use clap::Subcommand;
@@ -134,32 +136,14 @@ pub(super) fn run(context: &Context, command: Contract) -> Result {
     }
 }
 
-const MODULE: Fields = &[("hash", "hash"), ("bytes", "integer")];
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("contract.new", &[("name", "string"), ("files", "strings")], &[]),
-    ("contract.build", MODULE, &[("file", "string"), ("compiler", "string")]),
-    ("contract.test", &[("calls", "[{test: string, payload: bytes, outcome: string, fuel: integer}]")], &[]),
-    ("contract.call", WRITTEN, &[]),
-    (
-        "contract.query",
-        &[("output", "bytes"), ("height", "integer"), ("consistency", "string")],
-        &[("fuel?", "integer"), ("endpoint?", "string"), ("current?", "boolean")],
-    ),
-    (
-        "contract.watch",
-        &[
-            ("txid", "hash"),
-            ("height", "integer"),
-            ("index", "integer"),
-            ("outcome", "string"),
-            ("payload", "bytes"),
-            ("output", "bytes"),
-            ("id?", "string"),
-        ],
-        SENDER,
-    ),
-    ("contract.prune", &[("parts", "integer")], &[]),
-    ("contract.list", &[("contracts", "[contract.show]")], &[]),
-    ("contract.show", MODULE, &[("name", "string"), ("deployed", "integer"), ("paused", "boolean")]),
+pub(super) const DOCUMENTS: &[Schema] = &[
+    documents::CONTRACT_NEW.schema(),
+    documents::CONTRACT_BUILD.schema(),
+    documents::CONTRACT_TEST.schema(),
+    documents::CONTRACT_CALL.schema(),
+    documents::CONTRACT_QUERY.schema(),
+    documents::CONTRACT_WATCH.schema_with::<EventId>(),
+    documents::CONTRACT_PRUNE.schema(),
+    documents::CONTRACT_LIST.schema(),
+    documents::CONTRACT_SHOW.schema(),
 ];

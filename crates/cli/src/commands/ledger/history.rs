@@ -1,5 +1,7 @@
 //! `quorate history`: who wrote a key or a topic, and when.
 
+mod document;
+
 use crate::archive::{Predecessor, or_way};
 use crate::checks::has_keys;
 use crate::commands::ledger::tx::is_pruned;
@@ -7,11 +9,12 @@ use crate::context::Context;
 use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::outcome::revision;
-use crate::output::{Format, List, Output, bytes, time};
+use crate::output::{Format, List, Output, time};
 use crate::safe_files;
-use crate::schema::Document;
+use crate::schema::Schema;
 use clap::Args;
+use document::{HISTORY, WriteDocument, Writes};
+use quorate_api::json::{Bytes, revision};
 use quorate_client::{Client, ClientError, ErrorCode, KeyHistory, Outcome, PastWrite, TopicHistory};
 use quorate_types::text_file::is_control;
 use serde_json::{Value, json};
@@ -148,19 +151,20 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
             break;
         };
         names.add(&client, [write.sender]).await;
-        let mut document = document(&write, &names);
-        if let Some(directory) = &asked.range.receipts {
-            document["receipt"] = json!(save_receipt(&client, &write, directory).await?);
-        }
+        let receipt = match &asked.range.receipts {
+            Some(directory) => Some(save_receipt(&client, &write, directory).await?),
+            None => None,
+        };
+        let document = WriteDocument::of(&write, names.sender(&write.sender), receipt);
         let row = |write: &PastWrite| cells(context.output, write, &names);
         if let Some(list) = &mut export {
-            list.page(std::slice::from_ref(&write), |_| document.clone(), |write| row(write).into());
+            list.page(std::slice::from_ref(&write), |_| json!(document), |write| row(write).into());
         } else if !context.output.is_json() {
             let is_aligned = context.output.format == Format::Table && std::io::stdout().is_terminal();
             if last.is_none() {
-                context.output.event(&document, || line(COLUMNS.map(str::to_owned), is_aligned));
+                context.output.event(&Value::Null, || line(COLUMNS.map(str::to_owned), is_aligned));
             }
-            context.output.event(&document, || line(row(&write), is_aligned));
+            context.output.event(&Value::Null, || line(row(&write), is_aligned));
         }
         documents.push(document);
         last = Some(write);
@@ -196,11 +200,14 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     if let Some(list) = export {
         list.end(&Value::Null);
     } else if context.output.is_json() {
-        let mut document = json!({
-            "schema": "quorate.history.v1", "writes": documents, "complete_from": source.complete_from(),
-            "next": next, "current": source.stale_at().is_none(),
+        let document = HISTORY.of(&Writes {
+            key: asked.topic.is_none().then(|| Bytes::of(&subject)),
+            topic: asked.topic.is_some().then(|| Bytes::of(&subject)),
+            writes: documents,
+            complete_from: source.complete_from(),
+            next,
+            current: source.stale_at().is_none(),
         });
-        document[if asked.topic.is_some() { "topic" } else { "key" }] = bytes(&subject);
         context.output.data(&document, String::new);
     }
     Ok(())
@@ -280,18 +287,6 @@ fn place(write: &PastWrite) -> String {
     }
 }
 
-fn document(write: &PastWrite, names: &KeyNames) -> Value {
-    let mut document = json!({
-        "how": write.kind.to_string(), "value": write.value.as_deref().map(bytes), "height": write.height,
-        "index": write.index, "time": time(write.time.0), "txid": write.id.to_string(),
-    });
-    if let Some(entry) = write.entry {
-        document["entry"] = json!(entry);
-    }
-    names.add_sender(&mut document, &write.sender);
-    document
-}
-
 fn line(cells: [String; 6], is_aligned: bool) -> String {
     if !is_aligned {
         return cells.join("\t");
@@ -341,21 +336,7 @@ fn stopped(error: ClientError, last: Option<&PastWrite>, subject: &[u8]) -> Fail
     }
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "history",
-    &[
-        (
-            "writes",
-            "[{how: string, value: bytes|null, height: integer, index: any, time: time,
-              txid: hash, entry?: integer, receipt?: any, sender?: string, sender_name?: any,
-              unproven?: strings}]",
-        ),
-        ("complete_from", "integer"),
-        ("next", "any"),
-        ("current", "boolean"),
-    ],
-    &[("key?", "bytes"), ("topic?", "bytes")],
-)];
+pub(super) const DOCUMENTS: &[Schema] = &[HISTORY.schema()];
 
 #[cfg(test)]
 mod tests {

@@ -1,10 +1,10 @@
 //! `quorate lock` and `quorate elect`: run a command only as long as this process holds a lease.
 
+mod document;
 mod process;
 mod restarts;
 
 use crate::checks::has_keys;
-use crate::clock::{millis, wall_ms};
 use crate::commands::ledger::receipt::write_proof;
 use crate::context::Context;
 use crate::denial;
@@ -14,15 +14,17 @@ use crate::governance::wait::Wait;
 use crate::guarded::{catch_signals, code, reap_orphans};
 use crate::key_names::KeyNames;
 use crate::options::duration;
-use crate::outcome::lease_document;
 use crate::output::{Output, time};
-use crate::schema::Document;
+use crate::schema::{LeaseDocument, Schema};
 use clap::{Args, Subcommand};
+use document::{LEASE_SHOW, LeaseShown};
 use nix::sys::signal::Signal;
 use process::Process;
 use quorate_client::lease::{Candidate, HeldLease, LeaseError, RENEWALS, Taken};
 use quorate_client::{Client, ErrorCode};
+use quorate_system::wall_ms;
 use quorate_types::lease::margin;
+use quorate_types::time::millis;
 use quorate_types::{StateKey, limits};
 use restarts::Restarts;
 use std::path::{Path, PathBuf};
@@ -478,10 +480,9 @@ pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) 
             .fix("check the name"));
     };
     let names = KeyNames::of(&client, [lease.sender]).await;
-    let mut document = lease_document(&lease);
-    names.add_sender(&mut document, &lease.sender);
-    document["schema"] = "quorate.lease.show.v1".into();
-    document["name"] = name.into();
+    let sender = names.sender(&lease.sender);
+    let document =
+        LEASE_SHOW.of(&LeaseShown { name: name.to_owned(), lease: LeaseDocument::of(&lease), sender });
     context.output.data(&document, || {
         let (about, until) = (shown(&lease.about), time(lease.expires.0));
         format!("{about}  fence {}  until {until}  client {}", lease.fence, names.author(&lease.sender))
@@ -489,11 +490,7 @@ pub(crate) async fn show(context: &Context, name: &str, receipt: Option<&Path>) 
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "lease.show",
-    &[("name", "string"), ("about", "bytes"), ("fence", "string"), ("sender", "string"), ("expires", "time")],
-    &[("sender_name", "any")],
-)];
+pub(super) const DOCUMENTS: &[Schema] = &[LEASE_SHOW.schema()];
 
 #[cfg(test)]
 mod tests {

@@ -1,30 +1,30 @@
 //! `quorate kv`: reads, writes and watches keys.
 
+mod documents;
 mod get;
 mod watch;
 
 use crate::checks::{has_keys, named};
-use crate::clock::millis;
 use crate::commands::ledger::bulk::{self, Import};
 use crate::commands::ledger::history::{self, History, Range};
-use crate::commands::ledger::sealing::{Open, SEALED, Seal, UNOPENED};
+use crate::commands::ledger::sealing::{Open, Seal};
 use crate::context::Context;
-use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::options::duration;
-use crate::outcome::{Committed, Fence, Write, document, line, revision, write};
-use crate::output::{List, bytes, time};
-use crate::pages::{Consistency, Lister, Pages, Prefix, some_keys};
-use crate::schema::{Document, Fields, LIST, SENDER, WRITTEN};
+use crate::outcome::{Committed, Fence, Write, line, write};
+use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, next_after, some_keys};
+use crate::schema::{Document, Schema, Time, Written};
 use crate::values;
-use crate::watch::Watch;
+use crate::watch::{EventId, Watch};
 use clap::Subcommand;
+use documents::{KV_CAS, KV_DELETE, KV_GET, KV_LIST, KV_PUT, KV_WATCH, ListedKey};
 use get::Get;
+use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::Name;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::KvScan;
 use quorate_client::{Operation, v1};
-use serde_json::json;
+use quorate_types::time::millis;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
@@ -185,14 +185,14 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
                 };
                 fence.before([put].into_iter().chain(expire))
             });
-            written.await.map(|committed| print(context, "quorate.kv.put.v1", &committed))
+            written.await.map(|committed| print(context, &KV_PUT, &committed))
         }
         Kv::Delete { name, fence, write: how } => {
             // Unlike the other writes, `kv delete` accepts an empty key, because an old ledger may
             // contain one.
             let delete = Operation::Delete { key: name.into_vec() };
             let written = write(context, &how, fence.before([delete])?);
-            written.await.map(|committed| print(context, "quorate.kv.delete.v1", &committed))
+            written.await.map(|committed| print(context, &KV_DELETE, &committed))
         }
         Kv::Cas { name, value, file, expect, expect_file, expect_absent: _, seal, fence, write: how } => {
             let expected = match expect_file {
@@ -204,7 +204,7 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
             let written = seal.write(context, &how, (Name::key(&key[..]), value), |value| {
                 fence.before([Operation::Cas { key, expected, value }])
             });
-            written.await.map(|committed| print(context, "quorate.kv.cas.v1", &committed))
+            written.await.map(|committed| print(context, &KV_CAS, &committed))
         }
         Kv::Import(asked) => bulk::import(context, asked).await,
         Kv::Get(asked) => get::run(context, &asked).await,
@@ -229,8 +229,8 @@ fn key(name: OsString) -> Result<Vec<u8>> {
     named("key", &key).map(|()| key)
 }
 
-fn print(context: &Context, schema: &str, committed: &Committed) {
-    context.output.data(&document(schema, &committed.done), || line(committed));
+fn print(context: &Context, document: &Document<Written>, committed: &Committed) {
+    context.output.data(&document.of(&Written::of(&committed.done)), || line(committed));
 }
 
 async fn list(
@@ -252,16 +252,12 @@ async fn list(
     };
     let lister = Lister::new(&client, consistency.is_agreed()).await?;
     let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.entries).await?;
-    let head = pages.pager.source(context, "quorate.kv.list.v1", &pages.endpoint);
-    let document = |entry: &v1::KvEntry| {
-        let mut object = json!({
-            "key": bytes(&entry.key), "revision": revision(entry.height, entry.index),
-            "expires": entry.expires_ms.map(time),
-        });
-        if !keys_only {
-            object["value"] = bytes(&entry.value);
-        }
-        object
+    let head = pages.pager.source(context, &pages.endpoint);
+    let document = |entry: &v1::KvEntry| ListedKey {
+        key: Bytes::of(&entry.key),
+        value: (!keys_only).then(|| Bytes::of(&entry.value)),
+        revision: revision(entry.height, entry.index),
+        expires: entry.expires_ms.map(Time::of),
     };
     let row = |entry: &v1::KvEntry| {
         let mut row = vec![context.output.cell(&entry.key), revision(entry.height, entry.index)];
@@ -271,49 +267,20 @@ async fn list(
         row
     };
     let columns: &[&str] = if keys_only { &["KEY", "REVISION"] } else { &["KEY", "REVISION", "VALUE"] };
-    let mut list = List::new(context.output, head, "entries", columns);
+    let mut list = Listing::new(context.output, &KV_LIST, &head, columns);
     while let Some(entries) = pages.next().await? {
         list.page(&entries, document, row);
     }
-    let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.key), shell_word(&last.key)));
-    pages.pager.end(context, list, next);
+    let next = pages.last.filter(|_| pages.more).map(|last| next_after(&last.key));
+    list.end(&pages.pager.tail(context, next));
     Ok(())
 }
 
-const LOCAL: Fields = &[("height", "integer"), ("consistency", "string")];
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("kv.cas", WRITTEN, &[]),
-    ("kv.delete", WRITTEN, &[]),
-    (
-        "kv.get",
-        LOCAL,
-        &[
-            ("key", "bytes"),
-            ("value", "bytes"),
-            ("revision", "string"),
-            ("block_time", "time"),
-            ("proof", "{kind: string, txid?: hash, signers: integer}|null"),
-            SEALED,
-        ],
-    ),
-    ("kv.list", LIST, &[("entries", "[{key: bytes, value?: bytes, revision: string, expires: time|null}]")]),
-    ("kv.put", WRITTEN, &[]),
-    (
-        "kv.watch",
-        &[
-            ("event", "string"),
-            ("key", "bytes"),
-            ("value", "bytes|null"),
-            ("revision", "any"),
-            ("height", "integer"),
-            ("txid", "any"),
-            ("expiries_complete_from", "any"),
-            ("may_miss_expiries", "boolean"),
-            ("id?", "string"),
-            SEALED,
-            UNOPENED,
-        ],
-        SENDER,
-    ),
+pub(super) const DOCUMENTS: &[Schema] = &[
+    KV_CAS.schema(),
+    KV_DELETE.schema(),
+    KV_GET.schema(),
+    KV_LIST.schema(),
+    KV_PUT.schema(),
+    KV_WATCH.schema_with::<EventId>(),
 ];

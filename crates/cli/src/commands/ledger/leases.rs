@@ -1,23 +1,24 @@
 //! `quorate lease list` and `quorate lease end`.
 
 use crate::checks::has_keys;
-use crate::clock::wall_ms;
 use crate::context::Context;
-use crate::escape::shell_word;
 use crate::failure::Result;
 use crate::governance;
 use crate::key_names::KeyNames;
-use crate::outcome::lease_document;
-use crate::output::{List, bytes, time};
-use crate::pages::{Consistency, Lister, Pages, Prefix, some_keys};
-use crate::schema::{Document, LIST};
+use crate::output::time;
+use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, Source, Tail, next_after, some_keys};
+use crate::schema::{LeaseDocument, ListDocument, Schema, Sender};
 use clap::Args;
+use quorate_api::json::Bytes;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::KvScan;
 use quorate_client::{AccessChange, Lease, v1};
+use quorate_system::wall_ms;
 use quorate_types::Refusal;
+use serde::Serialize;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Asked {
@@ -32,6 +33,17 @@ pub(crate) struct Asked {
     #[command(flatten)]
     consistency: Consistency,
 }
+
+#[derive(Serialize, ToSchema)]
+struct ListedLease {
+    name: Bytes,
+    #[serde(flatten)]
+    lease: LeaseDocument,
+    #[serde(flatten)]
+    sender: Sender,
+}
+
+const LEASE_LIST: ListDocument<Source, ListedLease, Tail> = ListDocument::new("lease.list", "leases");
 
 pub(super) async fn list(context: &Context, Asked { prefix, after, limit, consistency }: Asked) -> Result {
     let client = context.client(None).await?;
@@ -60,18 +72,18 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit, consis
     };
     let lister = Lister::new(&client, consistency.is_agreed()).await?;
     let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.entries).await?;
-    let head = pages.pager.source(context, "quorate.lease.list.v1", &pages.endpoint);
-    let mut list = List::new(context.output, head, "leases", &["NAME", "FENCE", "UNTIL", "CLIENT", "HOLDER"]);
+    let head = pages.pager.source(context, &pages.endpoint);
+    let mut list =
+        Listing::new(context.output, &LEASE_LIST, &head, &["NAME", "FENCE", "UNTIL", "CLIENT", "HOLDER"]);
     let mut names = KeyNames::default();
     while let Some(entries) = pages.next().await? {
         let decoded = |entry: v1::KvEntry| Some((entry.key, Lease::from_bytes(&entry.value).ok()?));
         let leases: Vec<_> = entries.into_iter().filter_map(decoded).collect();
         names.add(&client, leases.iter().map(|(_, lease)| lease.sender)).await;
-        let document = |(name, lease): &(Vec<u8>, Lease)| {
-            let mut document = lease_document(lease);
-            names.add_sender(&mut document, &lease.sender);
-            document["name"] = bytes(name);
-            document
+        let document = |(name, lease): &(Vec<u8>, Lease)| ListedLease {
+            name: Bytes::of(name),
+            lease: LeaseDocument::of(lease),
+            sender: names.sender(&lease.sender),
         };
         list.page(&leases, document, |(name, lease)| {
             let (fence, until) = (lease.fence.to_string(), time(lease.expires.0));
@@ -79,8 +91,8 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit, consis
             vec![name, fence, until, names.author(&lease.sender), about]
         });
     }
-    let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.key), shell_word(&last.key)));
-    pages.pager.end(context, list, next);
+    let next = pages.last.filter(|_| pages.more).map(|last| next_after(&last.key));
+    list.end(&pages.pager.tail(context, next));
     Ok(())
 }
 
@@ -99,12 +111,4 @@ pub(super) async fn revoke(context: &Context, name: String) -> Result {
     })
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "lease.list",
-    LIST,
-    &[(
-        "leases",
-        "[{name: bytes, fence: string, about: bytes, expires: time, sender?: string,
-              sender_name?: any, unproven?: strings}]",
-    )],
-)];
+pub(super) const DOCUMENTS: &[Schema] = &[LEASE_LIST.schema()];

@@ -8,15 +8,16 @@ use crate::key_names::KeyNames;
 use crate::outcome::with_progress;
 use crate::runtime::online;
 use crate::safe_files::{self, PUBLIC, SECRET};
-use crate::schema::Document;
+use crate::schema::{Document, Hash, Schema};
 use clap::Subcommand;
 use quorate_client::roles::{DEFAULT, Grant, KeyRange, Rights};
 use quorate_client::sealed::{Publication, Reader, ReaderKey};
 use quorate_client::{Client, ClientError, ErrorCode, KeyError, Operation, public_key_to_text};
 use quorate_types::operation;
-use serde_json::json;
+use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
@@ -66,9 +67,10 @@ fn new(context: &Context, out: &Path) -> Result {
     }
     let (fingerprint, out, public) =
         (key.public().fingerprint().to_string(), out.display(), public.display());
-    let document = json!({
-        "schema": "quorate.reader.new.v1", "file": out.to_string(), "public_file": public.to_string(),
-        "fingerprint": fingerprint,
+    let document = READER_NEW.of(&NewReader {
+        file: out.to_string(),
+        public_file: public.to_string(),
+        fingerprint: Hash::of(&fingerprint),
     });
     context.output.data(&document, || format!("wrote {out} and {public}  fingerprint {fingerprint}"));
     Ok(())
@@ -76,9 +78,8 @@ fn new(context: &Context, out: &Path) -> Result {
 
 async fn show(context: &Context, text: &str) -> Result {
     let fingerprint = look_up(context, &context.client(None).await?, text).await?.fingerprint().to_string();
-    context.output.data(&json!({ "schema": "quorate.reader.show.v1", "fingerprint": fingerprint }), || {
-        fingerprint.clone()
-    });
+    let document = READER_SHOW.of(&ReaderShown { fingerprint: Hash::of(&fingerprint) });
+    context.output.data(&document, || fingerprint);
     Ok(())
 }
 
@@ -98,9 +99,10 @@ async fn publish(context: &Context, key: &ReaderKey) -> Result {
         _ => failure,
     })?;
     let (fingerprint, height) = (key.public().fingerprint().to_string(), done.verified.height.get());
-    let document = json!({
-        "schema": "quorate.reader.publish.v1", "client": public_key_to_text(&place.first),
-        "fingerprint": fingerprint, "height": height,
+    let document = READER_PUBLISH.of(&Published {
+        client: public_key_to_text(&place.first),
+        fingerprint: Hash::of(&fingerprint),
+        height,
     });
     let name = KeyNames::of(&client, [place.first]).await.author(&place.first);
     context
@@ -186,8 +188,28 @@ impl Rotation {
     }
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("reader.new", &[("file", "string"), ("public_file", "string"), ("fingerprint", "hash")], &[]),
-    ("reader.show", &[("fingerprint", "hash")], &[]),
-    ("reader.publish", &[("client", "string"), ("fingerprint", "hash"), ("height", "integer")], &[]),
-];
+#[derive(Serialize, ToSchema)]
+struct NewReader {
+    file: String,
+    public_file: String,
+    fingerprint: Hash,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ReaderShown {
+    fingerprint: Hash,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Published {
+    /// The client's first key.
+    client: String,
+    fingerprint: Hash,
+    height: u64,
+}
+
+const READER_NEW: Document<NewReader> = Document::new("reader.new");
+const READER_SHOW: Document<ReaderShown> = Document::new("reader.show");
+const READER_PUBLISH: Document<Published> = Document::new("reader.publish");
+
+pub(super) const DOCUMENTS: &[Schema] = &[READER_NEW.schema(), READER_SHOW.schema(), READER_PUBLISH.schema()];

@@ -1,22 +1,27 @@
 //! `quorate receipt`: checks and shows receipts, expiry proofs and state proofs offline.
 
 mod disclosure;
+mod documents;
 mod notary;
 
 use crate::commands::ledger::sealing::{Open, SealedOn};
-use crate::commands::ledger::tx::{add_contents, operation_texts, result_text};
+use crate::commands::ledger::tx::{Contents, operation_texts, result_text};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
 use crate::failure::{Failure, Result};
-use crate::governance::{rights_document, rights_text};
+use crate::governance::{Rights, rights_text};
 use crate::key_names::KeyNames;
 use crate::names::{word, words};
-use crate::outcome::{document, lease_document};
-use crate::output::{bytes, time};
+use crate::output::time;
 use crate::safe_files;
-use crate::schema::{Document, Fields, RIGHTS, WRITTEN};
+use crate::schema::{Hash, Schema, Written};
 use crate::text_files;
 use clap::Subcommand;
+use documents::{
+    DISCLOSURE_VERIFY, EXPIRY_SHOW, EXPIRY_VERIFY, ExpiryDocument, ExpiryShown, ExpiryVerified, RECEIPT_SHOW,
+    RECEIPT_VERIFY, RIGHTS_SHOW, RIGHTS_VERIFY, ReceiptShown, ReceiptVerified, RightsShown, RightsVerified,
+    STATE_SHOW, STATE_VERIFY, StateDocument, StateShown, StateVerified, Unverified, Valid,
+};
 use notary::{Claim, Found};
 use quorate_client::sealed::Disclosure;
 use quorate_client::{Client, ErrorCode, Expiry, ProvenOutcome, ProvenRead, TrustRoot, VerifiedReceipt};
@@ -26,7 +31,7 @@ use quorate_proof::{
 use quorate_types::state::split_namespace;
 use quorate_types::text_file::TextFileError;
 use quorate_types::{LedgerId, RegistryMode, StateKey, operation};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -172,9 +177,12 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &
         (Facts::State(proof), claim) => {
             let subject = proof.subject(&trust.genesis().app);
             let held = claim.map(|claim| claim.in_state(&subject)).transpose()?;
-            let mut found = state_document("quorate.state.verify.v1", &proof, &subject);
-            let held = add_file(&mut found, held);
-            signed.print(context, found, &state_text(&proof, &subject), &held);
+            let found = STATE_VERIFY.of(&StateVerified {
+                state: StateDocument::of(&proof, &subject),
+                valid: signed.valid(),
+                file: held.as_ref().map(Found::document),
+            });
+            signed.print(context, &found, &state_text(&proof, &subject), held);
         }
         (Facts::Expiry(expiry, verified), None) => {
             let text = format!(
@@ -183,15 +191,12 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &
                 time(verified.time.0),
                 verified.id,
             );
-            signed.print(context, expiry_document("quorate.expiry.verify.v1", &expiry), &text, "");
+            let found = ExpiryVerified { expiry: ExpiryDocument::of(&expiry), valid: signed.valid() };
+            signed.print(context, &EXPIRY_VERIFY.of(&found), &text, None);
         }
         (Facts::Rights(rights), None) => {
-            signed.print(
-                context,
-                rights_document("quorate.rights.verify.v1", &rights),
-                &rights_text(&rights),
-                "",
-            );
+            let found = RightsVerified { rights: Rights::of(&rights), valid: signed.valid() };
+            signed.print(context, &RIGHTS_VERIFY.of(&found), &rights_text(&rights), None);
         }
         (Facts::Disclosure(value, proven), None) => disclosure::print(context, &signed, &value, &proven),
         (Facts::Expiry(..), Some(claim)) => {
@@ -207,12 +212,14 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &
 }
 
 fn print_receipt(context: &Context, signed: &Signed<'_>, done: &ProvenOutcome, held: Option<Found>) {
-    let mut found = document("quorate.receipt.verify.v1", done);
-    signed.add_to(&mut found);
     let sender = done.receipt.transaction.transaction.sender;
     let names = KeyNames::in_genesis(signed.trust, [sender]);
-    names.add_sender(&mut found, &sender);
-    let held = add_file(&mut found, held);
+    let found = RECEIPT_VERIFY.of(&ReceiptVerified {
+        written: Written::of(done),
+        sender: names.sender(&sender),
+        valid: signed.valid(),
+        file: held.as_ref().map(Found::document),
+    });
     let text = format!(
         "{}  block {} index {}  {}\n  tx       {}\n  sender   {}",
         if done.failure().is_none() { "committed" } else { "failed" },
@@ -222,14 +229,7 @@ fn print_receipt(context: &Context, signed: &Signed<'_>, done: &ProvenOutcome, h
         done.verified.id,
         names.beside(&sender),
     );
-    signed.print(context, found, &text, &held);
-}
-
-/// Adds to `document` where the proof holds the hash of a file, and returns the same as text.
-fn add_file(document: &mut Value, held: Option<Found>) -> String {
-    let Some(held) = held else { return String::new() };
-    document["file"] = held.document();
-    held.text()
+    signed.print(context, &found, &text, held);
 }
 
 /// The members that signed the block of a verified proof, and their ledger.
@@ -241,19 +241,17 @@ struct Signed<'t> {
 }
 
 impl Signed<'_> {
-    fn add_to(&self, document: &mut Value) {
-        document["valid"] = json!(true);
-        document["signed_by"] = json!(self.names);
-        document["ledger"] = json!(self.trust.ledger().to_string());
+    fn valid(&self) -> Valid {
+        Valid { valid: true, signed_by: self.names.clone(), ledger: Hash::of(self.trust.ledger()) }
     }
 
-    /// Prints what is proven. `held` has the lines about a file.
-    fn print(&self, context: &Context, mut found: Value, text: &str, held: &str) {
-        self.add_to(&mut found);
+    /// Prints what is proven, and where the proof holds the hash of a file.
+    fn print(&self, context: &Context, found: &Value, text: &str, held: Option<Found>) {
+        let held = held.as_ref().map(Found::text).unwrap_or_default();
         let (name, ledger) = (word(&self.trust.genesis().name), self.trust.ledger());
         context
             .output
-            .checks(&found, || format!("valid  {text}\n  ledger   {name} {ledger}\n  signed   {self}{held}"));
+            .checks(found, || format!("valid  {text}\n  ledger   {name} {ledger}\n  signed   {self}{held}"));
     }
 }
 
@@ -271,10 +269,9 @@ fn show_key(context: &Context, path: &Path, proof: &KeyProof) -> Result {
     let registry = context.trust().map_or(RegistryMode::Closed, |trust| trust.genesis().registry);
     let rights = KeyRights::read(proof.key, &proof.state, registry);
     let rights = rights.map_err(|error| unreadable(path, &error.to_string()))?;
-    let mut found = rights_document("quorate.rights.show.v1", &rights);
-    mark_unverified(&mut found);
-    found["ledger"] = json!(proof.state.header.ledger.to_string());
-    context.output.data(&found, || rights_text(&rights));
+    let found =
+        RightsShown { rights: Rights::of(&rights), unverified: Unverified::of(proof.state.header.ledger) };
+    context.output.data(&RIGHTS_SHOW.of(&found), || rights_text(&rights));
     Ok(())
 }
 
@@ -303,59 +300,19 @@ fn state_text(proof: &StateProof, subject: &Subject<'_>) -> String {
     format!("{held}  at block {}  {}", header.height, time(header.time.0))
 }
 
-fn state_document(schema: &str, proof: &StateProof, subject: &Subject<'_>) -> Value {
-    let header = &proof.state.header;
-    let mut document = json!({
-        "schema": schema,
-        "height": header.height.get(),
-        "block_time": time(header.time.0),
-        "signers": proof.state.certificate.signatures.iter().map(|(signer, _)| signer.get()).collect::<Vec<_>>(),
-        "ledger": header.ledger.to_string(),
-    });
-    let (key, value) = match subject {
-        Subject::Lease(name, lease) => {
-            document["name"] = bytes(name);
-            document["lease"] = json!(lease.as_ref().map(lease_document));
-            return document;
-        }
-        Subject::Key { app: operation::APP, key, value } => (*key, value.as_deref()),
-        // Outside `kv`, a key begins with the name of its application.
-        _ => (&proof.key[..], proof.value()),
-    };
-    document["key"] = bytes(key);
-    document["value"] = json!(value.map(bytes));
-    if *subject == Subject::Record {
-        document["internal"] = json!(true);
-    }
-    document
-}
-
-fn expiry_document(schema: &str, expiry: &Expiry) -> Value {
-    let (transaction, header) = (&expiry.transaction.transaction, &expiry.state.header);
-    json!({
-        "schema": schema,
-        "txid": quorate_crypto::transaction_id(transaction).to_string(),
-        "outcome": "expired",
-        "valid_until": time(transaction.valid_until.0),
-        "height": header.height.get(),
-        "block_time": time(header.time.0),
-        "signers": expiry.state.certificate.signatures.iter().map(|(signer, _)| signer.get()).collect::<Vec<_>>(),
-        "ledger": header.ledger.to_string(),
-    })
-}
-
-fn mark_unverified(document: &mut serde_json::Value) {
-    document["verified"] = json!(false);
-    document["unproven"] = json!(["*"]);
-}
-
 fn show_expiry(context: &Context, expiry: &Expiry) {
-    let mut found = expiry_document("quorate.expiry.show.v1", expiry);
-    mark_unverified(&mut found);
-    context.output.data(&found, || {
-        ["txid", "outcome", "valid_until", "height", "block_time", "ledger"]
-            .map(|field| format!("{field:<12} {}", found[field].to_string().trim_matches('"')))
-            .join("\n")
+    let (transaction, header) = (&expiry.transaction.transaction, &expiry.state.header);
+    let found = ExpiryShown { expiry: ExpiryDocument::of(expiry), unverified: Unverified::of(header.ledger) };
+    context.output.data(&EXPIRY_SHOW.of(&found), || {
+        [
+            format!("txid         {}", quorate_crypto::transaction_id(transaction)),
+            "outcome      expired".to_owned(),
+            format!("valid_until  {}", time(transaction.valid_until.0)),
+            format!("height       {}", header.height),
+            format!("block_time   {}", time(header.time.0)),
+            format!("ledger       {}", header.ledger),
+        ]
+        .join("\n")
     });
 }
 
@@ -370,8 +327,10 @@ fn show(context: &Context, path: &Path) -> Result {
         ProofFile::State(state) => {
             let subject =
                 state.subject(&context.trust().map(|trust| trust.genesis().app.clone()).unwrap_or_default());
-            let mut found = state_document("quorate.state.show.v1", &state, &subject);
-            mark_unverified(&mut found);
+            let found = STATE_SHOW.of(&StateShown {
+                state: StateDocument::of(&state, &subject),
+                unverified: Unverified::of(state.state.header.ledger),
+            });
             context.output.data(&found, || state_text(&state, &subject));
             return Ok(());
         }
@@ -388,16 +347,17 @@ fn show(context: &Context, path: &Path) -> Result {
         signers: receipt.certificate.signatures.iter().map(|(signer, _)| *signer).collect(),
     };
     let done = ProvenOutcome { receipt: receipt.clone(), verified: claimed };
-    let mut found = document("quorate.receipt.show.v1", &done);
-    mark_unverified(&mut found);
-    found["ledger"] = json!(receipt.header.ledger.to_string());
-    found["links"] = json!(receipt.links.len());
-    found["certificate_height"] = json!(receipt.certificate.height.get());
-    add_contents(&mut found, transaction, &receipt.result);
     // The sender's name comes from the genesis. If no genesis is available, omit the name.
     let names = context.trust().map(|trust| KeyNames::in_genesis(&trust, [transaction.sender]));
     let names = names.unwrap_or_default();
-    names.add_sender(&mut found, &transaction.sender);
+    let found = RECEIPT_SHOW.of(&ReceiptShown {
+        written: Written::of(&done),
+        sender: names.sender(&transaction.sender),
+        contents: Contents::of(transaction, &receipt.result),
+        unverified: Unverified::of(receipt.header.ledger),
+        links: receipt.links.len(),
+        certificate_height: receipt.certificate.height.get(),
+    });
     context.output.data(&found, || {
         let mut lines = vec![
             format!("tx       {}", done.verified.id),
@@ -418,67 +378,14 @@ fn show(context: &Context, path: &Path) -> Result {
     Ok(())
 }
 
-const EXPIRY: Fields = &[
-    ("txid", "hash"),
-    ("outcome", "string"),
-    ("valid_until", "time"),
-    ("height", "integer"),
-    ("block_time", "time"),
-    ("signers", "integers"),
-    ("ledger", "hash"),
-];
-
-/// The fields of a state proof. A proof for a key has `key` and `value`. A proof for a lock has
-/// `name` and `lease`.
-const STATE: Fields = &[
-    ("key?", "bytes"),
-    ("value?", "bytes|null"),
-    ("internal?", "boolean"),
-    ("name?", "bytes"),
-    ("lease?", "lease|null"),
-    ("height", "integer"),
-    ("block_time", "time"),
-    ("signers", "integers"),
-    ("ledger", "hash"),
-];
-
-/// Where a proof holds the hash of the file that `--file` names.
-const FILE: (&str, &str) =
-    ("file?", "{sha256: hash, operation: integer|null, kind: string, name: bytes, part: string}");
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    disclosure::DOCUMENT,
-    ("rights.show", RIGHTS, &[("verified", "boolean"), ("ledger", "hash")]),
-    ("rights.verify", RIGHTS, &[("valid", "boolean"), ("signed_by", "strings"), ("ledger", "hash")]),
-    ("expiry.show", EXPIRY, &[("verified", "boolean")]),
-    ("expiry.verify", EXPIRY, &[("valid", "boolean"), ("signed_by", "strings")]),
-    (
-        "receipt.show",
-        WRITTEN,
-        &[
-            ("verified", "boolean"),
-            ("ledger", "hash"),
-            ("links", "integer"),
-            ("app?", "string"),
-            ("payload?", "bytes"),
-            ("certificate_height", "integer"),
-            ("operations", "[operation]|null"),
-            ("sender", "string"),
-            ("sender_name", "any"),
-        ],
-    ),
-    (
-        "receipt.verify",
-        WRITTEN,
-        &[
-            ("valid", "boolean"),
-            FILE,
-            ("signed_by", "strings"),
-            ("ledger", "hash"),
-            ("sender", "string"),
-            ("sender_name", "any"),
-        ],
-    ),
-    ("state.show", STATE, &[("verified", "boolean")]),
-    ("state.verify", STATE, &[("valid", "boolean"), ("signed_by", "strings"), FILE]),
+pub(super) const DOCUMENTS: &[Schema] = &[
+    DISCLOSURE_VERIFY.schema(),
+    EXPIRY_SHOW.schema(),
+    EXPIRY_VERIFY.schema(),
+    RECEIPT_SHOW.schema(),
+    RECEIPT_VERIFY.schema(),
+    RIGHTS_SHOW.schema(),
+    RIGHTS_VERIFY.schema(),
+    STATE_SHOW.schema(),
+    STATE_VERIFY.schema(),
 ];

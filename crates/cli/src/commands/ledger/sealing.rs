@@ -5,5 +5,5 @@ mod open;
 mod seal;
 
 pub(crate) use failures::does_not_open;
-pub(crate) use open::{Item, Open, Opening, SEALED, SealedOn, UNOPENED};
+pub(crate) use open::{Item, Open, Opening, SealedBy, SealedOn, Sealing};
 pub(crate) use seal::{Seal, look_up};

@@ -12,12 +12,12 @@ mod start;
 use crate::context::{Context, state_dir};
 use crate::failure::{Failure, Result};
 use crate::runtime::online;
-use crate::schema::{Derived, Document};
+use crate::schema::Schema;
 use clap::{Args, Subcommand};
 use failures::failure;
 use quorate_client::TrustRoot;
 use quorate_sql::{LedgerCopy, Location};
-use quorate_types::{ErrorCode, LedgerId, Seq};
+use quorate_types::{LedgerId, Seq};
 use serde_json::Value;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
@@ -119,17 +119,5 @@ pub(super) fn run(context: &Context, command: Sql) -> Result {
     }
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "sql.query",
-    &[
-        ("columns", "strings"),
-        ("rows", "[{*: bytes|number|boolean|null}]"),
-        ("height", "integer"),
-        ("block_time", "time"),
-        ("state_height", "integer"),
-        ("current", "boolean"),
-    ],
-    &[],
-)];
-
-pub(super) const DERIVED: &[Derived] = &[Derived::of::<follow::Following>(), Derived::of::<check::Checked>()];
+pub(super) const DOCUMENTS: &[Schema] =
+    &[follow::SQL_FOLLOW.schema(), check::SQL_CHECK.schema(), query::SQL_QUERY.schema()];

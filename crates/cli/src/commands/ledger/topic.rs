@@ -1,21 +1,23 @@
 //! `quorate topic`: appends to, reads and watches replicated logs.
 
+mod documents;
 mod read;
 
 use crate::archive::with_old_entries;
 use crate::checks::{has_keys, named};
 use crate::commands::ledger::bulk::{self, Lines};
 use crate::commands::ledger::history::{self, History, Range};
-use crate::commands::ledger::sealing::{Open, SEALED, Seal, UNOPENED};
+use crate::commands::ledger::sealing::{Open, Seal};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
 use crate::failure::Result;
-use crate::outcome::{Fence, Write, document, line, revision};
-use crate::output::{List, bytes};
-use crate::pages::{Consistency, Lister, Pages, Prefix};
-use crate::schema::{Document, LIST, SENDER, WRITTEN};
-use crate::watch::{Event, Watch, blocks};
+use crate::outcome::{Fence, Write, line};
+use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, next_after};
+use crate::schema::{Hash, Schema, Written};
+use crate::watch::{Event, EventId, Watch, blocks};
 use clap::Subcommand;
+use documents::{ListedTopic, TOPIC_APPEND, TOPIC_LIST, TOPIC_READ, TOPIC_WATCH, WatchedEntry};
+use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::Name;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage};
@@ -24,7 +26,6 @@ use quorate_client::{
     v1,
 };
 use read::Read;
-use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
@@ -142,7 +143,7 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
                 OperationOutput::Appended { index } => Some(index),
                 _ => None,
             });
-            context.output.data(&document("quorate.topic.append.v1", &committed.done), || {
+            context.output.data(&TOPIC_APPEND.of(&Written::of(&committed.done)), || {
                 format!("{}  entry {}", line(&committed), index.unwrap_or_default())
             });
             Ok(())
@@ -194,16 +195,17 @@ async fn follow(context: &Context, topic: &[u8], watch: &Watch, open: &Open, raw
         if raw {
             item.warn_if_left_out(context.output, &format!("entry {}", entry.place));
         }
-        let mut document = json!({
-            "schema": "quorate.topic.watch.v1", "topic": bytes(topic), "index": entry.place,
-            "entry": bytes(item.bytes()), "txid": entry.id.to_string(), "height": block.header.height.get(),
-        });
         let made_by = (0..).zip(&block.transactions).find(|(_, (id, ..))| *id == entry.id);
         let sender = made_by.map(|(_, (_, signed, _))| signed.transaction.sender);
-        if let Some(sender) = &sender {
-            names.add_sender(&mut document, sender);
-        }
-        item.mark(&mut document, "entry");
+        let document = TOPIC_WATCH.of(&WatchedEntry {
+            topic: Bytes::of(topic),
+            index: entry.place,
+            entry: item.content(),
+            txid: Hash::of(entry.id),
+            height: block.header.height.get(),
+            sealing: item.sealing(),
+            sender: sender.map(|sender| names.sender(&sender)),
+        });
         let by = item.end_of_line(names) + &names.end_of_line(context.output, sender.as_ref());
         Event {
             place,
@@ -263,50 +265,22 @@ async fn list(
     };
     let lister = Lister::new(&client, consistency.is_agreed()).await?;
     let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.topics).await?;
-    let head = pages.pager.source(context, "quorate.topic.list.v1", &pages.endpoint);
-    let document = |topic: &v1::TopicInfo| {
-        json!({
-            "topic": bytes(&topic.topic), "length": topic.length, "running_hash": hex::encode(&topic.hash),
-        })
+    let head = pages.pager.source(context, &pages.endpoint);
+    let document = |topic: &v1::TopicInfo| ListedTopic {
+        topic: Bytes::of(&topic.topic),
+        length: topic.length,
+        running_hash: hex::encode(&topic.hash),
     };
-    let mut list = List::new(context.output, head, "topics", &["TOPIC", "ENTRIES"]);
+    let mut list = Listing::new(context.output, &TOPIC_LIST, &head, &["TOPIC", "ENTRIES"]);
     while let Some(topics) = pages.next().await? {
         list.page(&topics, document, |topic| {
             vec![context.output.cell(&topic.topic), topic.length.to_string()]
         });
     }
-    let next = pages.last.filter(|_| pages.more).map(|last| (bytes(&last.topic), shell_word(&last.topic)));
-    pages.pager.end(context, list, next);
+    let next = pages.last.filter(|_| pages.more).map(|last| next_after(&last.topic));
+    list.end(&pages.pager.tail(context, next));
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("topic.append", WRITTEN, &[]),
-    ("topic.list", LIST, &[("topics", "[{topic: bytes, length: integer, running_hash: string}]")]),
-    (
-        "topic.watch",
-        &[
-            ("topic", "bytes"),
-            ("index", "integer"),
-            ("entry", "bytes|null"),
-            SEALED,
-            UNOPENED,
-            ("txid", "hash"),
-            ("height", "integer"),
-            ("id?", "string"),
-        ],
-        SENDER,
-    ),
-    (
-        "topic.read",
-        LIST,
-        &[
-            ("topic", "bytes"),
-            (
-                "entries",
-                "[{index: integer, entry: bytes|null, txid: string, height: integer, sender?: string,
-              sender_name?: any, unproven?: strings, sealed?: {author: string, commitment: hash}, unopened?: string}]",
-            ),
-        ],
-    ),
-];
+pub(super) const DOCUMENTS: &[Schema] =
+    &[TOPIC_APPEND.schema(), TOPIC_LIST.schema(), TOPIC_READ.schema(), TOPIC_WATCH.schema_with::<EventId>()];

@@ -1,5 +1,9 @@
 //! `quorate tx`: submits, looks up and cancels transactions.
 
+mod documents;
+
+pub(super) use documents::Contents;
+
 use crate::archive::{if_sealed, or_way, with_way};
 use crate::bundles;
 use crate::checks::has_keys;
@@ -9,17 +13,18 @@ use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::outcome::{
-    Committed, Write, committed, document, fail_text, line, save_proof, settled, submit_signed, to_hex, txid,
-    void_text, with_progress, with_sender,
+    Committed, Write, committed, line, save_proof, settled, submit_signed, to_hex, txid, void_text,
+    with_progress, with_sender,
 };
-use crate::output::{bytes, time};
-use crate::schema::{Document, SENDER, WRITTEN};
+use crate::output::time;
+use crate::schema::{Hash, Schema, Time, Written};
 use crate::transaction_file;
 use crate::values;
 use clap::Subcommand;
+use documents::{DryRun, Shown, Status, TX_CANCEL, TX_DRY_RUN, TX_SHOW, TX_STATUS, TX_SUBMIT};
+use quorate_api::json::fail_text;
 use quorate_client::{Client, ErrorCode, Operation, OperationOutput, Operations, Outcome, ProvenOutcome};
 use quorate_types::{Number, SessionId, SignedTransaction, Transaction, TransactionResult};
-use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
@@ -139,14 +144,13 @@ async fn submit(context: &Context, content: Content, raw: bool, dry_run: bool, w
         Err(failure) => return Err(with_sender(&client, failure).await),
     };
     let committed = Committed { done, took };
+    let document = TX_SUBMIT.of(&Written::of(&committed.done));
     if raw {
         context.output.note(line(&committed));
-        context
-            .output
-            .bytes_of(&document("quorate.tx.submit.v1", &committed.done), &returned(&committed.done));
+        context.output.bytes_of(&document, &returned(&committed.done));
         return Ok(());
     }
-    context.output.data(&document("quorate.tx.submit.v1", &committed.done), || {
+    context.output.data(&document, || {
         let (done, line) = (&committed.done, line(&committed));
         if done.outputs_of_kv().is_some() {
             return std::iter::once(line).chain(values_read(done)).collect::<Vec<_>>().join("\n");
@@ -210,10 +214,12 @@ pub(super) fn dry(context: &Context, client: &Client, signed: &SignedTransaction
         return Err(Failure::new(code));
     }
     let transaction = &signed.transaction;
-    let id = quorate_crypto::transaction_id(transaction);
-    let document = json!({
-        "schema": "quorate.tx.dry-run.v1", "txid": id.to_string(), "session": transaction.session.get().to_string(),
-        "number": transaction.number.get(), "valid_until": time(transaction.valid_until.0), "hex": to_hex(signed),
+    let document = TX_DRY_RUN.of(&DryRun {
+        txid: Hash::of(quorate_crypto::transaction_id(transaction)),
+        session: transaction.session.get().to_string(),
+        number: transaction.number.get(),
+        valid_until: Time::of(transaction.valid_until.0),
+        hex: to_hex(signed),
     });
     context.output.data(&document, || to_hex(signed));
     Ok(())
@@ -232,8 +238,7 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
     if let Outcome::Committed(done) | Outcome::Failed(done) = &outcome {
         let sender = done.receipt.transaction.transaction.sender;
         let names = KeyNames::of(&client, [sender]).await;
-        let mut found = document("quorate.tx.status.v1", done);
-        names.add_sender(&mut found, &sender);
+        let found = TX_STATUS.of(&Status { written: Written::of(done), sender: names.sender(&sender) });
         context.output.data(&found, || {
             let verified = &done.verified;
             let word = match done.failure() {
@@ -280,15 +285,17 @@ async fn show(context: &Context, id: &str) -> Result {
             .fix(format!("wait for it: quorate tx status {id} --wait"));
         return Err(if_sealed(&client, id, failure).await);
     };
-    let mut shown_document = document("quorate.tx.show.v1", done);
     let transaction = &done.receipt.transaction.transaction;
     let names = KeyNames::of(&client, [transaction.sender]).await;
-    names.add_sender(&mut shown_document, &transaction.sender);
-    shown_document["session"] = json!(transaction.session.get().to_string());
-    shown_document["number"] = json!(transaction.number.get());
-    shown_document["valid_until"] = json!(time(transaction.valid_until.0));
-    add_contents(&mut shown_document, transaction, &done.verified.result);
-    context.output.data(&shown_document, || text(done, &names));
+    let document = TX_SHOW.of(&Shown {
+        written: Written::of(done),
+        sender: names.sender(&transaction.sender),
+        session: transaction.session.get().to_string(),
+        number: transaction.number.get(),
+        valid_until: Time::of(transaction.valid_until.0),
+        contents: Contents::of(transaction, &done.verified.result),
+    });
+    context.output.data(&document, || text(done, &names));
     Ok(())
 }
 
@@ -298,24 +305,6 @@ pub(crate) fn is_pruned(outcome: &Outcome) -> bool {
         Outcome::Unknown { .. } => outcome.is_unknown_for(ErrorCode::Pruned),
         other => other.code() == Some(ErrorCode::Pruned),
     }
-}
-
-/// Adds to `document` what `transaction` asks for: the operations of `kv`, or else the payload, and
-/// the requests in it if it is a bundle.
-pub(super) fn add_contents(
-    document: &mut serde_json::Value,
-    transaction: &Transaction,
-    result: &TransactionResult,
-) {
-    document["app"] = json!(transaction.app);
-    if let Some(operations) = transaction.operations() {
-        document["operations"] = operations.0.iter().map(operation_document).collect();
-        return;
-    }
-    let requests =
-        Vec::from_iter(bundles::requests(transaction, result).iter().map(bundles::Described::document));
-    document["operations"] = (!requests.is_empty()).then_some(requests).into();
-    document["payload"] = bytes(&transaction.payload);
 }
 
 /// One line for each operation of `kv`, for each request of a bundle, or for any other call.
@@ -359,36 +348,6 @@ pub(super) fn result_text(result: &TransactionResult) -> String {
         TransactionResult::Committed { .. } => "committed".to_owned(),
         TransactionResult::Failed { reason, .. } => format!("failed: {}", fail_text(*reason)),
         TransactionResult::Void { reason } => format!("void: {}", void_text(*reason)),
-    }
-}
-
-fn operation_document(operation: &Operation) -> serde_json::Value {
-    match operation {
-        Operation::Put { key, value } => json!({ "put": { "key": bytes(key), "value": bytes(value) } }),
-        Operation::PutIfAbsent { key, value } => {
-            json!({ "put-if-absent": { "key": bytes(key), "value": bytes(value) } })
-        }
-        Operation::Get { key } => json!({ "get": { "key": bytes(key) } }),
-        Operation::Delete { key } => json!({ "delete": { "key": bytes(key) } }),
-        Operation::Cas { key, expected, value } => json!({
-            "cas": { "key": bytes(key), "expect": expected.as_deref().map(bytes), "value": bytes(value) }
-        }),
-        Operation::Append { topic, entry } => {
-            json!({ "append": { "topic": bytes(topic), "entry": bytes(entry) } })
-        }
-        Operation::Acquire { name, holder, lasts_ms, about } => json!({ "acquire": {
-            "name": bytes(name), "holder": hex::encode(holder), "lasts-ms": lasts_ms, "about": bytes(about),
-        } }),
-        Operation::Release { name, holder } => {
-            json!({ "release": { "name": bytes(name), "holder": hex::encode(holder) } })
-        }
-        Operation::Guard { name, fence } => {
-            json!({ "guard": { "name": bytes(name), "fence": fence.to_string() } })
-        }
-        Operation::Holds { name } => json!({ "holds": { "name": bytes(name) } }),
-        Operation::Expire { key, lasts_ms } => {
-            json!({ "expire": { "key": bytes(key), "lasts-ms": lasts_ms } })
-        }
     }
 }
 
@@ -460,7 +419,7 @@ async fn cancel(context: &Context, target: &[String]) -> Result {
     let start = Instant::now();
     let outcome = with_progress(context, client.cancel(session, number)).await?;
     let committed = Committed { done: committed(outcome)?, took: start.elapsed() };
-    context.output.data(&document("quorate.tx.cancel.v1", &committed.done), || {
+    context.output.data(&TX_CANCEL.of(&Written::of(&committed.done)), || {
         format!(
             "cancelled  session {session} number {number}: no other transaction can use this number\n{}",
             line(&committed)
@@ -469,33 +428,11 @@ async fn cancel(context: &Context, target: &[String]) -> Result {
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("tx.cancel", WRITTEN, &[]),
-    (
-        "tx.dry-run",
-        &[
-            ("txid", "hash"),
-            ("session", "string"),
-            ("number", "integer"),
-            ("valid_until", "time"),
-            ("hex", "string"),
-        ],
-        &[],
-    ),
-    (
-        "tx.show",
-        WRITTEN,
-        &[
-            ("sender", "string"),
-            ("session", "string"),
-            ("number", "integer"),
-            ("valid_until", "time"),
-            ("app", "string"),
-            ("payload?", "bytes"),
-            ("operations", "[operation]|null"),
-            ("sender_name", "any"),
-        ],
-    ),
-    ("tx.status", WRITTEN, SENDER),
-    ("tx.submit", WRITTEN, &[]),
+pub(super) const DOCUMENTS: &[Schema] = &[
+    TX_CANCEL.schema(),
+    TX_DRY_RUN.schema(),
+    TX_SHOW.schema(),
+    TX_STATUS.schema(),
+    TX_SUBMIT.schema(),
+    transaction_file::SCHEMA,
 ];

@@ -1,27 +1,29 @@
 //! `quorate client` and `quorate operator`: show and change who may do what.
 
 mod add;
+mod documents;
 pub(crate) mod file;
 pub(in crate::commands) mod keys;
 mod show;
 mod taken_names;
 
 use super::proposal::{self, Group};
-use crate::clock::millis;
 use crate::commands::ledger::reader;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::{self, Council};
 use crate::governance::overrides::Overrides;
+use crate::governance::progress::{ACCESS_CHANGE, More};
 use crate::governance::wait::Wait;
 use crate::governance::{current, decide, settle, submit_call, words};
 use crate::names::word;
 use crate::options::duration;
-use crate::schema::{Document, RIGHTS};
+use crate::schema::Schema;
 use clap::{Args, Subcommand, ValueEnum};
+use documents::{CLIENT_LIST, CLIENT_ROTATE, CLIENT_SHOW, OPERATOR_LIST, Rotated};
 use quorate_crypto::public_key_to_text;
+use quorate_types::time::millis;
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, RegistryMode};
-use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -287,7 +289,7 @@ async fn remove_operator(context: &Context, operator: &str, all_keys: bool) -> R
     let changes = vec![AccessChange::RemoveOperator(key).into()];
     let remaining = words::remaining(&key, &changes, &council.operators);
     let remaining: Vec<String> = remaining.iter().map(|other| public_key_to_text(&other.key)).collect();
-    council.decide_with(changes, json!({ "remaining_keys": remaining })).await?;
+    council.decide_with(changes, Some(More::Removal { remaining_keys: remaining.clone() })).await?;
     if let Some(other) = remaining.first() {
         context.output.note(format!("to remove the person: quorate operator remove {other} --all-keys"));
     }
@@ -359,9 +361,10 @@ async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>
     let done = submit_call(context, client.access().rotate_to(&next, at_once)).await?;
     let height = done.verified.height;
     settle(context, &client, height.get()).await;
-    let document = json!({
-        "schema": "quorate.client.rotate.v1", "key": public_key_to_text(&new), "height": height.get(),
-        "replaced": public_key_to_text(&old),
+    let document = CLIENT_ROTATE.of(&Rotated {
+        key: public_key_to_text(&new),
+        height: height.get(),
+        replaced: public_key_to_text(&old),
     });
     context.output.data(&document, || {
         let old = if at_once { "the old key is revoked" } else { "the old key expires in an hour" };
@@ -372,56 +375,10 @@ async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>
     reader.finish(&with_next).await
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "access.change",
-        &[
-            ("proposal", "any"),
-            ("height", "integer"),
-            ("change", "string"),
-            ("approvals", "any"),
-            ("approvals_needed", "integer"),
-            ("effective_from", "any"),
-        ],
-        &[
-            ("clients?", "integer"),
-            ("skipped?", "integer"),
-            ("frozen?", "strings"),
-            ("replaced?", "strings"),
-            ("skipped_lines?", "[{line: integer, why: string}]"),
-            ("proposals?", "strings"),
-            ("remaining_keys?", "strings"),
-            ("kind?", "string"),
-            ("changes?", "[ChangeDocument]"),
-            ("warnings?", "strings"),
-        ],
-    ),
-    (
-        "client.list",
-        &[
-            ("height", "integer"),
-            ("registry", "string"),
-            ("clients", "[{name: any, key: string, state: string, changed: any, ends: any}]"),
-        ],
-        &[("snapshot", "boolean"), ("first_height", "integer"), ("last_height", "integer")],
-    ),
-    ("client.rotate", &[("key", "string"), ("height", "integer"), ("replaced", "string")], &[]),
-    (
-        "client.show",
-        RIGHTS,
-        &[("signers", "integers"), ("roles?", "[role]"), ("budget?", "any"), ("used?", "any")],
-    ),
-    (
-        "operator.list",
-        &[
-            ("height", "integer"),
-            ("approvals_needed", "integer"),
-            ("registry", "string"),
-            ("view_timeout_ms", "integer"),
-            ("view_timeout_max_ms", "integer"),
-            ("operators", "[{name: string, key: string, person: string, spare_of: any}]"),
-            ("proposals", "[ProposalEntry]"),
-        ],
-        &[("other_proposals?", "[ProposalEntry]")],
-    ),
+pub(super) const DOCUMENTS: &[Schema] = &[
+    ACCESS_CHANGE.schema(),
+    CLIENT_LIST.schema(),
+    CLIENT_ROTATE.schema(),
+    CLIENT_SHOW.schema(),
+    OPERATOR_LIST.schema(),
 ];

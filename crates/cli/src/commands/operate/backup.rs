@@ -1,6 +1,7 @@
 //! `quorate backup`: copies a node's ledger, checks the copy, and restores a node from it.
 
 mod advice;
+mod documents;
 mod gateways;
 
 use crate::audit::Options;
@@ -11,9 +12,10 @@ use crate::context::{Context, load_config, read_genesis};
 use crate::failure::{Failure, Result};
 use crate::ledger_files::LedgerFiles;
 use crate::options::NodeFile;
-use crate::schema::Document;
 use crate::progress::Progress;
+use crate::schema::{Hash, Schema};
 use clap::Subcommand;
+use documents::{BACKUP_CREATE, BACKUP_RESTORE, BackedUp, NODE_SET_ASIDE, Restored, SetAside};
 use gateways::Near;
 use quorate_client::ErrorCode;
 use quorate_crypto::header_hash;
@@ -21,7 +23,6 @@ use quorate_node::{FileConfig, Keys, NodeError};
 use quorate_storage::backup::{distrust, lock_for_reading};
 use quorate_storage::directory::{self, DataDirectory, DirectoryError};
 use quorate_storage::reopened;
-use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -73,22 +74,20 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
         Copying::Ends => bar.take().iter().for_each(Progress::finish),
     };
     let report = backup::create((&files, trust), out, &Near { context, config: &config }, &mut show).await?;
-    let (Report { header, height, had, new, newest, checkpoint, .. }, warnings) =
-        (&report, warnings(&report));
+    let (Report { height, new, newest, .. }, warnings) = (&report, warnings(&report));
     let missing = newest.get().saturating_sub(height.get());
-    let document = json!({
-        "schema": "quorate.backup.create.v1",
-        "backup": out.display().to_string(),
-        "ledger": report.ledger.to_string(),
-        "height": height.get(),
-        "had": had.get(),
-        "new": new,
-        "missing": missing,
-        "checkpoint": checkpoint.get(),
-        "epoch": header.epoch.get(),
-        "header": header_hash(header).to_string(),
-        "warnings": warnings,
-        "seconds": started.elapsed().as_secs_f64(),
+    let document = BACKUP_CREATE.of(&BackedUp {
+        backup: out.display().to_string(),
+        ledger: Hash::of(report.ledger),
+        height: height.get(),
+        had: report.had.get(),
+        new: *new,
+        missing,
+        checkpoint: report.checkpoint.get(),
+        epoch: report.header.epoch.get(),
+        header: Hash::of(header_hash(&report.header)),
+        warnings: warnings.clone(),
+        seconds: started.elapsed().as_secs_f64(),
     });
     context.output.data(&document, || {
         format!("{} holds the ledger up to block {height}; {new} blocks are new", out.display())
@@ -150,12 +149,11 @@ pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Resu
     let warnings = verify::audit(context, &trust, &files, Options::default())?.warnings;
     let (store, height) = quorate_node::init_from_backup(&config, &files.data)?;
     let dir = config.node.dir.display().to_string();
-    let document = json!({
-        "schema": "quorate.backup.restore.v1",
-        "dir": dir,
-        "store": store.to_string(),
-        "height": height.get(),
-        "warnings": warnings,
+    let document = BACKUP_RESTORE.of(&Restored {
+        dir: dir.clone(),
+        store: store.to_string(),
+        height: height.get(),
+        warnings: warnings.clone(),
     });
     context.output.data(&document, || {
         format!("created {dir}, with the ledger up to block {height}") + &warning_lines(&warnings)
@@ -180,7 +178,7 @@ pub(crate) fn set_aside(context: &Context, file: &NodeFile) -> Result {
     let folder = directory::set_aside(&config.node.dir).map_err(NodeError::from)?;
     let (dir, folder) =
         (config.node.dir.display().to_string(), folder.map(|path| path.display().to_string()));
-    let document = json!({ "schema": "quorate.node.set-aside.v1", "dir": dir, "folder": folder });
+    let document = NODE_SET_ASIDE.of(&SetAside { dir: dir.clone(), folder: folder.clone() });
     context.output.data(&document, || match &folder {
         Some(folder) => {
             format!(
@@ -234,28 +232,5 @@ pub(super) fn check_never_used(config: &FileConfig) -> Result {
         .fix("only if the node has never run, delete that folder and repeat this command"))
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("node.set-aside", &[("dir", "string"), ("folder", "any")], &[]),
-    (
-        "backup.create",
-        &[
-            ("backup", "string"),
-            ("ledger", "hash"),
-            ("height", "integer"),
-            ("had", "integer"),
-            ("new", "integer"),
-            ("missing", "integer"),
-            ("checkpoint", "integer"),
-            ("epoch", "integer"),
-            ("header", "hash"),
-            ("warnings", "strings"),
-            ("seconds", "number"),
-        ],
-        &[],
-    ),
-    (
-        "backup.restore",
-        &[("dir", "string"), ("store", "string"), ("height", "integer"), ("warnings", "strings")],
-        &[],
-    ),
-];
+pub(super) const DOCUMENTS: &[Schema] =
+    &[NODE_SET_ASIDE.schema(), BACKUP_CREATE.schema(), BACKUP_RESTORE.schema()];

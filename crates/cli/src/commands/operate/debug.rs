@@ -2,13 +2,14 @@
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::schema::Document;
+use crate::schema::{Document, Schema};
 use clap::Subcommand;
 use quorate_node::recording::show::{ShownInput, name_of, show};
 use quorate_node::recording::{ReplayError, replay};
 use quorate_types::ErrorCode;
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::path::{Path, PathBuf};
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Debug {
@@ -53,11 +54,10 @@ fn failed(error: ReplayError) -> Failure {
 fn list_inputs(context: &Context, file: &Path, from: Option<u16>) -> Result {
     let mut shown = show(file).map_err(failed)?;
     shown.inputs.retain(|input| from.is_none_or(|from| input.from.is_some_and(|peer| peer.get() == from)));
-    let document = json!({
-        "schema": "quorate.debug.show.v1",
-        "member": shown.member.get(),
-        "started_ms": shown.started.wall.0,
-        "inputs": shown.inputs.iter().map(described).collect::<Vec<_>>(),
+    let document = DEBUG_SHOW.of(&Recording {
+        member: shown.member.get(),
+        started_ms: shown.started.wall.0,
+        inputs: shown.inputs.iter().map(described).collect(),
     });
     let line = |input: &ShownInput| {
         let from = input.from.map(|from| format!("member {from}")).unwrap_or_default();
@@ -67,19 +67,19 @@ fn list_inputs(context: &Context, file: &Path, from: Option<u16>) -> Result {
     Ok(())
 }
 
-fn described(input: &ShownInput) -> Value {
-    json!({
-        "at_ms": input.at.wall.0,
-        "what": input.what,
-        "from": input.from.map(|from| from.get()),
-        "statement": input.statement.map(|statement| json!({
-            "kind": name_of(statement.kind),
-            "signer": statement.signer.get(),
-            "view": statement.view.map(|view| view.get()),
-            "slot": statement.seq.map(|seq| seq.get()),
-        })),
-        "signed": input.signed,
-    })
+fn described(input: &ShownInput) -> Input {
+    Input {
+        at_ms: input.at.wall.0,
+        what: input.what.clone(),
+        from: input.from.map(|from| from.get()),
+        statement: input.statement.map(|statement| Statement {
+            kind: name_of(statement.kind),
+            signer: statement.signer.get(),
+            view: statement.view.map(|view| view.get()),
+            slot: statement.seq.map(|seq| seq.get()),
+        }),
+        signed: input.signed,
+    }
 }
 
 /// Feeds the recorded inputs to a new protocol core. Fails if the core's records, messages or
@@ -87,14 +87,13 @@ fn described(input: &ShownInput) -> Value {
 fn replay_file(context: &Context, file: &Path) -> Result {
     let replayed = replay(file).map_err(failed)?;
     let status = &replayed.status;
-    let document = json!({
-        "schema": "quorate.debug.replay.v1",
-        "inputs": replayed.inputs,
-        "signatures": replayed.signatures,
-        "member": status.me.get(),
-        "view": status.view.get(),
-        "executed": status.executed.get(),
-        "cut_bytes": replayed.cut_bytes,
+    let document = DEBUG_REPLAY.of(&Replayed {
+        inputs: replayed.inputs,
+        signatures: replayed.signatures,
+        member: status.me.get(),
+        view: status.view.get(),
+        executed: status.executed.get(),
+        cut_bytes: replayed.cut_bytes,
     });
     context.output.data(&document, || {
         let cut = match replayed.cut_bytes {
@@ -110,30 +109,48 @@ fn replay_file(context: &Context, file: &Path) -> Result {
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "debug.replay",
-        &[
-            ("inputs", "integer"),
-            ("signatures", "integer"),
-            ("member", "integer"),
-            ("view", "integer"),
-            ("executed", "integer"),
-            ("cut_bytes", "integer"),
-        ],
-        &[],
-    ),
-    (
-        "debug.show",
-        &[
-            ("member", "integer"),
-            ("started_ms", "integer"),
-            (
-                "inputs",
-                "[{at_ms: integer, what: string, from: any, signed: any, statement: {kind: string,
-              signer: integer, view: any, slot: any}|null}]",
-            ),
-        ],
-        &[],
-    ),
-];
+#[derive(Serialize, ToSchema)]
+struct Recording {
+    member: u16,
+    started_ms: u64,
+    inputs: Vec<Input>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Input {
+    at_ms: u64,
+    what: String,
+    /// The member that sent the input, if it is a message.
+    #[schema(required)]
+    from: Option<u16>,
+    #[schema(required)]
+    statement: Option<Statement>,
+    /// How many signatures the replica made in response.
+    signed: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Statement {
+    kind: &'static str,
+    signer: u16,
+    #[schema(required)]
+    view: Option<u64>,
+    #[schema(required)]
+    slot: Option<u64>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Replayed {
+    inputs: u64,
+    signatures: u64,
+    member: u16,
+    view: u64,
+    executed: u64,
+    /// The length of an unfinished entry at the end of the recording.
+    cut_bytes: usize,
+}
+
+const DEBUG_SHOW: Document<Recording> = Document::new("debug.show");
+const DEBUG_REPLAY: Document<Replayed> = Document::new("debug.replay");
+
+pub(super) const DOCUMENTS: &[Schema] = &[DEBUG_SHOW.schema(), DEBUG_REPLAY.schema()];

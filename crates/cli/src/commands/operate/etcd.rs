@@ -5,16 +5,16 @@ mod failures;
 use crate::context::Context;
 use crate::escape::quoted;
 use crate::failure::Result;
-use crate::output::{self, Output};
+use crate::output::Output;
 use crate::progress::Progress;
-use crate::schema::Typed;
+use crate::schema::Document;
 use crate::text_files;
 use clap::{Args, Subcommand};
 use failures::{failure, unfit};
 use indicatif::{HumanBytes, HumanCount};
+use quorate_api::json::Bytes;
 use quorate_proxy::etcd::copy::{Access, Misfit, Options, Plan, Server, Side, Stage, Summary};
 use serde::Serialize;
-use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use utoipa::ToSchema;
@@ -131,16 +131,14 @@ struct CopySide {
 /// A key or a lease that the target cannot take. With neither, it is the source as a whole.
 #[derive(Serialize, ToSchema)]
 struct CopyMisfit {
-    /// Text if it is UTF-8, else {"hex": ...}; or null.
-    key: Value,
+    #[schema(required)]
+    key: Option<Bytes>,
     /// In hex, as etcdctl writes it.
     lease: Option<String>,
     why: String,
 }
 
-impl Typed for Copied {
-    const NAME: &'static str = "etcd.copy";
-}
+pub(crate) const ETCD_COPY: Document<Copied> = Document::new("etcd.copy");
 
 pub(super) async fn run(context: &Context, Command::Copy(arguments): &Command) -> Result {
     let (from, to) = (arguments.access(Side::Source)?, arguments.access(Side::Target)?);
@@ -232,7 +230,7 @@ fn report(
         revision,
     };
     let listed = |misfit: &Misfit| CopyMisfit {
-        key: misfit.key.as_deref().map_or(Value::Null, output::bytes),
+        key: misfit.key.as_deref().map(Bytes::of),
         lease: misfit.lease.map(|id| format!("{id:016x}")),
         why: misfit.why.clone(),
     };
@@ -248,7 +246,7 @@ fn report(
         bump_revision: summary.bump_revision,
         misfits: misfits.iter().map(listed).collect(),
     };
-    output.data(&copied.document(), || copied.text(misfits));
+    output.data(&ETCD_COPY.of(&copied), || copied.text(misfits));
     if !misfits.is_empty() {
         return;
     }

@@ -1,9 +1,9 @@
 //! `quorate genesis`: creates, shows and checks the file that defines a ledger.
 
+mod documents;
 pub(super) mod named_keys;
 mod warnings;
 
-use crate::clock::wall_ms;
 use crate::commands::operate::key::MemberFile;
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
@@ -13,17 +13,20 @@ use crate::lookalikes;
 use crate::names::{check_new, word};
 use crate::options::NewLedger;
 use crate::safe_files;
-use crate::schema::{Document, Fields};
+use crate::schema::{Hash, Schema};
 use crate::text_files;
 use clap::{Args, Subcommand};
+use documents::{
+    Checked, Created, Described, GENESIS_CHECK, GENESIS_HASH, GENESIS_NEW, GENESIS_SHOW, Hashed, parameters,
+};
 use quorate_client::TrustRoot;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier, public_key_from_text, public_key_to_text};
 use quorate_ledger::reopen::{has_opening, listed_clients};
 use quorate_proof::genesis_file;
+use quorate_system::wall_ms;
 use quorate_types::{
-    ErrorCode, Genesis, GenesisMember, LedgerTime, NamedKey, Parameters, PublicKey, RegistryMode, Signature,
+    ErrorCode, Genesis, GenesisMember, LedgerTime, Parameters, PublicKey, RegistryMode, Signature,
 };
-use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use warnings::{addresses, warnings};
 
@@ -85,26 +88,21 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
         Command::New(options) => new(context, options),
         Command::Show { file } => {
             let trust = given_or_in_use(context, file.as_deref())?;
-            let mut document = document(&trust);
-            document["schema"] = json!("quorate.genesis.show.v1");
-            context.output.data(&document, || whole_text(&trust));
+            context.output.data(&GENESIS_SHOW.of(&Described::of(&trust)), || whole_text(&trust));
             Ok(())
         }
         Command::Hash { file } => {
-            let hash = given_or_in_use(context, file.as_deref())?.ledger().to_string();
-            let document = json!({ "schema": "quorate.genesis.hash.v1", "ledger": hash });
-            context.output.data(&document, || hash.clone());
+            let ledger = given_or_in_use(context, file.as_deref())?.ledger();
+            let document = GENESIS_HASH.of(&Hashed { ledger: Hash::of(ledger) });
+            context.output.data(&document, || ledger.to_string());
             Ok(())
         }
         Command::Check { file } => {
             let trust = read_genesis(&file)?;
-            let mut document = document(&trust);
-            document["schema"] = json!("quorate.genesis.check.v1");
-            document["valid"] = json!(true);
             let warnings = all_warnings(trust.genesis());
-            document["warnings"] = json!(warnings);
-            context.output.data(&document, || format!("valid\n{}", whole_text(&trust)));
-            note(context, &warnings);
+            let checked = Checked { genesis: Described::of(&trust), valid: true, warnings };
+            context.output.data(&GENESIS_CHECK.of(&checked), || format!("valid\n{}", whole_text(&trust)));
+            note(context, &checked.warnings);
             Ok(())
         }
     }
@@ -268,13 +266,10 @@ fn create(context: &Context, genesis: Genesis, out: &Path) -> Result {
             .fix("correct the options")
     })?;
     safe_files::write(out, printed).map_err(|error| Failure::io(out, &error))?;
-    let mut document = document(&trust);
-    document["schema"] = json!("quorate.genesis.new.v1");
-    document["file"] = json!(out.display().to_string());
     let warnings = all_warnings(trust.genesis());
-    document["warnings"] = json!(warnings);
-    context.output.data(&document, || text(&trust));
-    note(context, &warnings);
+    let created = Created { genesis: Described::of(&trust), file: out.display().to_string(), warnings };
+    context.output.data(&GENESIS_NEW.of(&created), || text(&trust));
+    note(context, &created.warnings);
     Ok(())
 }
 
@@ -288,45 +283,6 @@ pub(super) fn all_warnings(genesis: &Genesis) -> Vec<String> {
     let applications = quorate_ledger::applications();
     let names: Vec<String> = applications.iter().map(|application| application.name().to_owned()).collect();
     warnings(genesis, wall_ms(), &names)
-}
-
-fn document(trust: &TrustRoot) -> Value {
-    let genesis = trust.genesis();
-    let quorums = trust.members().quorums();
-    let members: Vec<Value> = genesis
-        .members
-        .iter()
-        .map(|member| {
-            json!({
-                "name": member.name, "vote": public_key_to_text(&member.vote),
-                "transport": public_key_to_text(&member.transport), "peer": member.peer, "api": member.api,
-            })
-        })
-        .collect();
-    let named = |keys: &[NamedKey]| -> Vec<Value> {
-        keys.iter()
-            .map(|named| json!({ "name": named.name, "key": public_key_to_text(&named.key) }))
-            .collect()
-    };
-    json!({
-        "name": genesis.name,
-        "ledger": trust.ledger().to_string(),
-        "created": crate::output::time(genesis.created.0),
-        "n": quorums.members(),
-        "f": quorums.faults(),
-        "quorum": quorums.strong(),
-        "crash_only": quorums.is_crash_only(),
-        "standby": genesis.standby(),
-        "arithmetic": quorums.explain(),
-        "members": members,
-        "clients": listed_clients(genesis).len(),
-        "client_keys": named(listed_clients(genesis)),
-        "operators": named(&genesis.operators),
-        "app": genesis.app,
-        "parameters": parameters(genesis),
-        "approvals": genesis.approvals,
-        "registry": genesis.registry.name(),
-    })
 }
 
 fn text(trust: &TrustRoot) -> String {
@@ -386,16 +342,6 @@ pub(super) fn pair_line(genesis: &Genesis) -> Option<String> {
     })
 }
 
-/// The section `[params]` of the genesis, with the defaults of the keys that a file leaves out.
-fn parameters(genesis: &Genesis) -> toml::Table {
-    let without_clients = Genesis { clients: Vec::new(), ..genesis.clone() };
-    let mut file: toml::Table = genesis_file::print(&without_clients).parse().expect("a genesis is TOML");
-    let Some(toml::Value::Table(parameters)) = file.remove("params") else {
-        unreachable!("a printed genesis has parameters")
-    };
-    parameters
-}
-
 /// Like [`text`], followed by everything else that the members agree to.
 fn whole_text(trust: &TrustRoot) -> String {
     let genesis = trust.genesis();
@@ -417,37 +363,14 @@ fn whole_text(trust: &TrustRoot) -> String {
     lines.join("\n")
 }
 
-const GENESIS: Fields = &[
-    ("name", "string"),
-    ("ledger", "hash"),
-    ("created", "time"),
-    ("n", "integer"),
-    ("f", "integer"),
-    ("quorum", "integer"),
-    ("crash_only", "boolean"),
-    ("standby?", "boolean"),
-    ("arithmetic", "string"),
-    ("members", "[seat]"),
-    ("clients", "integer"),
-    ("client_keys", "[named-key]"),
-    ("operators", "[named-key]"),
-    ("app", "string"),
-    ("parameters", "{*: any}"),
-    ("approvals", "integer"),
-    ("registry", "string"),
-];
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("genesis.check", GENESIS, &[("valid", "boolean"), ("warnings", "strings")]),
-    ("genesis.hash", &[("ledger", "hash")], &[]),
-    ("genesis.new", GENESIS, &[("file", "string"), ("warnings", "strings")]),
-    ("genesis.show", GENESIS, &[]),
-];
+pub(super) const DOCUMENTS: &[Schema] =
+    &[GENESIS_NEW.schema(), GENESIS_SHOW.schema(), GENESIS_HASH.schema(), GENESIS_CHECK.schema()];
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use quorate_crypto::{Ed25519Signer, Signer};
+    use quorate_types::NamedKey;
 
     fn example() -> Genesis {
         let key = |seed| Ed25519Signer::from_seed(&[seed; 32]).public_key();
@@ -489,7 +412,7 @@ mod tests {
         genesis.clients = vec![NamedKey { name: "shop\n".to_owned(), key }];
         genesis.parameters.depth = 3;
         let trust = TrustRoot::from_genesis(genesis.clone()).unwrap();
-        let (text, document) = (whole_text(&trust), document(&trust));
+        let (text, document) = (whole_text(&trust), GENESIS_SHOW.of(&Described::of(&trust)));
         for line in [
             &format!("client   \"shop\\n\"  {}", public_key_to_text(&key)),
             "app      kv",

@@ -7,7 +7,7 @@ use crate::diagnosis::quorum::{NO_QUORUM_EXIT, TwoResults, Voters};
 use crate::diagnosis::survey::{Report, Survey};
 use crate::failure::{Failure, Result};
 use crate::outcome::committed;
-use crate::schema::{ALL_UNPROVEN, Typed};
+use crate::schema::{ALL_UNPROVEN, Document};
 use futures_util::future::join_all;
 use quorate_client::condition::{Condition, alarm};
 use quorate_client::{Client, ErrorCode, Operations, Outcome, v1};
@@ -28,9 +28,7 @@ pub(super) struct Health {
     unproven: &'static [&'static str],
 }
 
-impl Typed for Health {
-    const NAME: &'static str = "health";
-}
+pub(crate) const HEALTH: Document<Health> = Document::new("health");
 
 #[derive(Serialize, ToSchema)]
 struct Readiness {
@@ -122,7 +120,7 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
     };
     let unproven = if deep { &["nodes", "agreement"] } else { ALL_UNPROVEN };
     let health = Health { healthy, nodes: answers.iter().map(node).collect(), commit, agreement, unproven };
-    context.output.lines(&health.document(), &lines);
+    context.output.lines(&HEALTH.of(&health), &lines);
     Ok(if healthy { 0 } else { NO_QUORUM_EXIT })
 }
 

@@ -2,23 +2,24 @@
 
 pub(crate) mod agent;
 
-use crate::clock::{millis, wall_ms};
 use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::names::check_new;
 use crate::options::duration;
 use crate::safe_files;
-use crate::schema::Document;
+use crate::schema::{Document, Hash, Schema, Time};
 use clap::Subcommand;
 use quorate_crypto::{Ed25519Signer, KeyError, Signer, public_key_to_text};
 use quorate_custody::{Reference, SigningKey};
 use quorate_proof::AccessToken;
+use quorate_system::wall_ms;
+use quorate_types::time::millis;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Key {
@@ -149,10 +150,8 @@ pub(crate) fn run(context: &Context, command: &Key) -> Result {
             }
             let public =
                 public_key_to_text(&new_or_referred(context, out, agent.reference(context)?)?.public_key());
-            let document = json!({
-                "schema": "quorate.key.new.v1", "role": role, "files": [out.display().to_string()], "public": public,
-            });
-            context.output.data(&document, || public.clone());
+            let key = NewKey { role: role.clone(), public, files: vec![out.display().to_string()] };
+            context.output.data(&KEY_NEW.of(&key), || key.public);
             Ok(())
         }
         Key::Show { file } if file.is_dir() => Err(Failure::input(
@@ -161,11 +160,9 @@ pub(crate) fn run(context: &Context, command: &Key) -> Result {
         )
         .fix(format!("quorate key show {}", shell_word(file.join("vote.pem").as_os_str().as_bytes())))),
         Key::Show { file } => {
-            let key = context.read_key(file)?;
-            let public = public_key_to_text(&key.public_key());
-            let hex = hex::encode(key.public_key().0);
-            let document = json!({ "schema": "quorate.key.show.v1", "public": public, "hex": hex });
-            context.output.data(&document, || public.clone());
+            let key = context.read_key(file)?.public_key();
+            let shown = ShownKey { public: public_key_to_text(&key), hex: Hash::of(hex::encode(key.0)) };
+            context.output.data(&KEY_SHOW.of(&shown), || shown.public);
             Ok(())
         }
         Key::Token { valid_for } => token(context, *valid_for),
@@ -183,10 +180,8 @@ fn token(context: &Context, valid_for: Duration) -> Result {
     let until = wall_ms() + lasts;
     let header =
         format!("authorization: {}", key.signing(|key| AccessToken::issue(key, &ledger, until))?.to_header());
-    let document = json!({
-        "schema": "quorate.key.token.v1", "header": header, "until": crate::output::time(until),
-    });
-    context.output.data(&document, || header.clone());
+    let token = Token { header, until: Time::of(until) };
+    context.output.data(&KEY_TOKEN.of(&token), || token.header);
     Ok(())
 }
 
@@ -203,11 +198,12 @@ fn new_replica(context: &Context, dir: &Path, name: Option<&str>, vote: Option<R
     }
     let (vote, transport) = (new_or_referred(context, &files[0], vote)?, new_key(context, &files[1])?);
     let member = MemberFile::write(&files[2], &name, &vote, &transport)?;
-    let document = json!({
-        "schema": "quorate.key.new.v1", "role": "replica", "public": member.vote,
-        "files": files.iter().map(|file| file.display().to_string()).collect::<Vec<_>>(),
-    });
-    context.output.data(&document, || member.vote.clone());
+    let key = NewKey {
+        role: "replica".to_owned(),
+        public: member.vote,
+        files: files.iter().map(|file| file.display().to_string()).collect(),
+    };
+    context.output.data(&KEY_NEW.of(&key), || key.public);
     context.output.note(format!(
         "next: give {} to the person who creates the genesis, or join a ledger with quorate member request; keep the .pem files secret",
         files[2].display()
@@ -215,8 +211,28 @@ fn new_replica(context: &Context, dir: &Path, name: Option<&str>, vote: Option<R
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("key.new", &[("role", "string"), ("public", "string"), ("files", "strings")], &[]),
-    ("key.token", &[("header", "string"), ("until", "time")], &[]),
-    ("key.show", &[("public", "string"), ("hex", "hash")], &[]),
-];
+#[derive(Serialize, ToSchema)]
+struct NewKey {
+    role: String,
+    /// The public key; of a replica, its vote key.
+    public: String,
+    files: Vec<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ShownKey {
+    public: String,
+    hex: Hash,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Token {
+    header: String,
+    until: Time,
+}
+
+const KEY_NEW: Document<NewKey> = Document::new("key.new");
+const KEY_SHOW: Document<ShownKey> = Document::new("key.show");
+const KEY_TOKEN: Document<Token> = Document::new("key.token");
+
+pub(super) const DOCUMENTS: &[Schema] = &[KEY_NEW.schema(), KEY_SHOW.schema(), KEY_TOKEN.schema()];

@@ -1,5 +1,6 @@
 //! `quorate member`: shows and changes the members.
 
+mod documents;
 mod joining;
 mod list;
 mod pair;
@@ -12,8 +13,10 @@ use super::key::agent;
 use super::proposal::{self, Group};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::documents::MEMBER_WITHDRAW;
 use crate::governance::obstacles::doubts;
 use crate::governance::overrides::{NoQuorum, Overrides};
+use crate::governance::progress::{Approval, MEMBER_APPROVE, MEMBER_PROPOSE, NewMembers};
 use crate::governance::proposal::Proposal;
 use crate::governance::raising::standing::of_all_members;
 use crate::governance::seats::SeatingWords;
@@ -24,14 +27,14 @@ use crate::governance::{
 };
 use crate::names::word;
 use crate::options::NodeFile;
-use crate::schema::{Document, Fields};
+use crate::schema::Schema;
 use clap::Subcommand;
+use documents::{MEMBER_LIST, MEMBER_PROMOTE, MEMBER_READY, MEMBER_REQUEST};
 use quorate_client::governance::{ReadyFrom, Seating, with_addresses};
 use quorate_client::{Client, Membership, ProvenOutcome};
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{AccessChange, Change, ErrorCode, Refusal, Seat, TransactionId};
-use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
 const AFTER_THE_EPOCH: &str = "try again once the next epoch has begun; to see when: quorate member list";
@@ -247,19 +250,18 @@ async fn propose(
         ),
         _ => failure,
     })?;
-    let more = json!({ "schema": "quorate.member.propose.v1" });
     seating.warning_of_new_pair(&change).into_iter().for_each(|warning| context.output.note(warning));
-    report(context, client, (done.verified.id, &done), (seating, &change), more).await
+    report(context, client, (done.verified.id, &done), (seating, &change), None).await
 }
 
 /// Prints the block at which a change takes effect, or says that the change still needs approvals.
-/// `before` holds the members before `change`, and `more` holds extra fields for the JSON output.
+/// `before` holds the members before `change`. Its proposer has no `approval`.
 async fn report(
     context: &Context,
     client: &Client,
     (id, done): (TransactionId, &ProvenOutcome),
     (before, change): (Seating<'_>, &Change),
-    more: Value,
+    approval: Option<Approval>,
 ) -> Result {
     let (words, after) = (before.in_words(change), before.arithmetic_after(change));
     let (joiner, height) = (seats::joiner_lines(change), done.verified.height.get());
@@ -267,11 +269,10 @@ async fn report(
     let known = client.access().since(height).membership().await?;
     let promoted = change.add.as_ref().filter(|_| before.is_promotion(change)).map(|joiner| &joiner.name);
     let stage = pending.unwrap_or_else(|| Stage::From(client.access().effective_from(&known, height)));
-    let own = json!({
-        "schema": "quorate.member.approve.v1", "change": words, "arithmetic": after,
-        "joiner": seats::joiner_document(change),
-    });
-    let document = |stage: &Stage| stage.document((id, height), known.approvals, [&own, &more]);
+    let document = |stage: &Stage| {
+        let members = NewMembers { arithmetic: after.clone(), joiner: seats::joiner_document(change) };
+        stage.progress(&words, height, known.approvals).of_members(id, members, approval.clone())
+    };
     let takes_over = async |name: &str, height| {
         let from = wait::for_takeover(context, client, height, name).await?;
         context.output.data(&document(&Stage::From(from)), || {
@@ -395,7 +396,7 @@ pub(super) async fn approve(
     (client, height): (&Client, u64),
     (proposal, change, is_last): (TransactionId, &Change, bool),
     ready: Option<&str>,
-    more: Value,
+    approval: Approval,
 ) -> Result {
     let known = client.access().since(height).membership().await?;
     let seating = Seating::new(client, known.newest());
@@ -416,7 +417,7 @@ pub(super) async fn approve(
         ),
         false => failure,
     })?;
-    report(context, client, (proposal, &done), (seating, change), more).await
+    report(context, client, (proposal, &done), (seating, change), Some(approval)).await
 }
 
 /// Withdraws `proposal`, whatever kind of change it contains. Returns the block that did so.
@@ -424,38 +425,12 @@ pub(super) async fn withdraw(context: &Context, client: &Client, proposal: Trans
     Ok(submit_call(context, client.access().withdraw(proposal)).await?.verified.height.get())
 }
 
-const CHANGE: Fields = &[
-    ("proposal", "hash"),
-    ("height", "integer"),
-    ("change", "string"),
-    ("arithmetic", "string"),
-    ("joiner?", "seat|null"),
-    ("approvals", "any"),
-    ("approvals_needed", "integer"),
-    ("effective_from", "any"),
-];
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("member.approve", CHANGE, &[("kind?", "string"), ("changes?", "[ChangeDocument]")]),
-    (
-        "member.list",
-        &[
-            ("epoch", "integer"),
-            ("height", "integer"),
-            ("faults", "integer"),
-            ("arithmetic", "string"),
-            ("approvals_needed", "integer"),
-            ("members", "[seat]"),
-            ("epoch_ends_after", "any"),
-            ("evidence?", "string"),
-            ("proposals", "[ProposalEntry]"),
-            ("other_proposals?", "strings"),
-        ],
-        &[],
-    ),
-    ("member.promote", &[("primary", "string"), ("epoch", "integer")], &[]),
-    ("member.propose", CHANGE, &[]),
-    ("member.ready", &[("ready", "string"), ("height", "integer")], &[]),
-    ("member.request", &[("request", "string"), ("name", "string"), ("vote", "string")], &[]),
-    ("member.withdraw", &[("proposal", "hash"), ("height", "integer")], &[("change?", "string")]),
+pub(super) const DOCUMENTS: &[Schema] = &[
+    MEMBER_APPROVE.schema(),
+    MEMBER_LIST.schema(),
+    MEMBER_PROMOTE.schema(),
+    MEMBER_PROPOSE.schema(),
+    MEMBER_READY.schema(),
+    MEMBER_REQUEST.schema(),
+    MEMBER_WITHDRAW.schema(),
 ];

@@ -11,14 +11,15 @@ use crate::governance::wait::Wait;
 use crate::guarded::reap_orphans;
 use crate::options::NodeFile;
 use crate::parent::die_with;
-use crate::schema::Document;
+use crate::schema::{Document, Schema};
 use clap::Subcommand;
 use quorate_node::{Downgrade, FileConfig};
 use quorate_storage::directory::has_running_node;
 use quorate_types::ErrorCode;
-use serde_json::json;
+use serde::Serialize;
 use std::io::IsTerminal;
 use std::net::SocketAddr;
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Node {
@@ -107,7 +108,7 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     }
     let store = if join { quorate_node::init_recovered(&config)? } else { quorate_node::init(&config)? };
     let dir = config.node.dir.display().to_string();
-    let document = json!({ "schema": "quorate.node.init.v1", "dir": dir, "store": store.to_string() });
+    let document = NODE_INIT.of(&Initialised { dir: dir.clone(), store: store.to_string() });
     context.output.data(&document, || format!("created {dir}"));
     let name = quorate_node::store_at(&config.node.dir).map(|store| store.node).unwrap_or_default();
     for unused in config.unused_settings(&name) {
@@ -143,7 +144,7 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) 
     } else {
         1
     };
-    let document = json!({ "schema": "quorate.node.downgrade.v1", "dir": dir, "format": format });
+    let document = NODE_DOWNGRADE.of(&Downgraded { dir: dir.clone(), format });
     context.output.data(&document, || format!("{dir} has store format {format}"));
     context
         .output
@@ -160,7 +161,8 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
     let dir = config.node.dir.display().to_string();
     if !quorate_node::is_initialised(&config.node.dir) {
         let store = quorate_node::init_recovered(&config)?;
-        let document = json!({ "schema": "quorate.node.recover.v1", "step": "store", "dir": dir, "store": store.to_string() });
+        let document =
+            NODE_RECOVER.of(&Recovery::Created { step: "store", store: store.to_string(), dir: dir.clone() });
         context.output.data(&document, || {
             format!(
                 "created {dir}: with this data directory the node follows the ledger, \
@@ -271,17 +273,30 @@ pub(crate) async fn status(context: &Context, file: &NodeFile) -> Result {
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "node.check",
-        &[("valid", "boolean"), ("checks", "[{check: string, result: string, text: string}]")],
-        &[],
-    ),
-    ("node.downgrade", &[("dir", "string"), ("format", "integer")], &[]),
-    ("node.init", &[("dir", "string"), ("store", "string")], &[]),
-    (
-        "node.recover",
-        &[("step", "string"), ("store", "string")],
-        &[("dir?", "string"), ("height?", "integer"), ("effective_from?", "integer"), ("epoch?", "integer")],
-    ),
-];
+#[derive(Serialize, ToSchema)]
+struct Initialised {
+    dir: String,
+    store: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Downgraded {
+    dir: String,
+    format: u32,
+}
+
+/// `step` is `store` once the data directory exists, and `named` once the members admit it.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+pub(super) enum Recovery {
+    Created { step: &'static str, store: String, dir: String },
+    Scheduled { step: &'static str, store: String, height: u64, effective_from: u64 },
+    Admitted { step: &'static str, store: String, epoch: u64 },
+}
+
+const NODE_INIT: Document<Initialised> = Document::new("node.init");
+const NODE_DOWNGRADE: Document<Downgraded> = Document::new("node.downgrade");
+pub(super) const NODE_RECOVER: Document<Recovery> = Document::new("node.recover");
+
+pub(super) const DOCUMENTS: &[Schema] =
+    &[NODE_INIT.schema(), check::NODE_CHECK.schema(), NODE_DOWNGRADE.schema(), NODE_RECOVER.schema()];

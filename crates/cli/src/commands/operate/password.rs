@@ -2,14 +2,15 @@
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::schema::Document;
+use crate::schema::{Document, Schema};
 use crate::{safe_files, text_files};
 use clap::{Args, Subcommand};
 use quorate_proxy::{UsersError, UsersFile};
 use quorate_types::ErrorCode;
-use serde_json::json;
+use serde::Serialize;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use utoipa::ToSchema;
 use zeroize::Zeroizing;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -61,20 +62,15 @@ pub(super) fn run(context: &Context, command: &Command) -> Result {
                     .only_fix(format!("list them: quorate password list --users {}", path.display())));
             }
             write(path, &users)?;
-            let document = json!({ "schema": "quorate.password.remove.v1", "name": name });
+            let document = PASSWORD_REMOVE.of(&RemovedUser { name: name.clone() });
             context.output.data(&document, || format!("removed {name}"));
             Ok(())
         }
         Command::List(file) => {
             let users = read(&file.users)?;
-            let names: Vec<&str> = users.names().collect();
-            let rows: Vec<_> = names.iter().map(|name| vec![(*name).to_owned()]).collect();
-            context.output.table(
-                &json!({ "schema": "quorate.password.list.v1", "names": names }),
-                "names",
-                &["NAME"],
-                &rows,
-            );
+            let list = UserList { names: users.names().map(str::to_owned).collect() };
+            let rows: Vec<_> = list.names.iter().map(|name| vec![name.clone()]).collect();
+            context.output.table(&PASSWORD_LIST.of(&list), "names", &["NAME"], &rows);
             Ok(())
         }
     }
@@ -91,12 +87,12 @@ fn set(context: &Context, name: &str, path: &Path, from: Option<&Path>) -> Resul
             .only_fix("choose another name or password")
     })?;
     write(path, &users)?;
-    let mut document = json!({ "schema": "quorate.password.set.v1", "name": name });
+    let made = from.is_none().then(|| password.to_string());
+    let document = PASSWORD_SET.of(&User { name: name.to_owned(), password: made });
     if from.is_some() {
         context.output.data(&document, || format!("{verb} {name}"));
     } else {
         context.output.note(format!("{verb} {name}; the file keeps only a hash of this password:"));
-        document["password"] = password.as_str().into();
         context.output.data(&document, || password.to_string());
     }
     Ok(())
@@ -135,8 +131,28 @@ fn write(path: &Path, users: &UsersFile) -> Result {
     safe_files::replace(path, text.as_bytes(), safe_files::SECRET).map_err(|error| Failure::io(path, &error))
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("password.set", &[("name", "string"), ("password?", "string")], &[]),
-    ("password.remove", &[("name", "string")], &[]),
-    ("password.list", &[("names", "strings")], &[]),
-];
+#[derive(Serialize, ToSchema)]
+struct User {
+    name: String,
+    /// Only if the command has made the password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    password: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RemovedUser {
+    name: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct UserList {
+    names: Vec<String>,
+}
+
+const PASSWORD_SET: Document<User> = Document::new("password.set");
+const PASSWORD_REMOVE: Document<RemovedUser> = Document::new("password.remove");
+const PASSWORD_LIST: Document<UserList> = Document::new("password.list");
+
+pub(super) const DOCUMENTS: &[Schema] =
+    &[PASSWORD_SET.schema(), PASSWORD_REMOVE.schema(), PASSWORD_LIST.schema()];

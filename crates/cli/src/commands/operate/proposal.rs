@@ -7,21 +7,24 @@ use super::member;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
-use crate::governance::documents::Withdrawn;
+use crate::governance::documents::{
+    MEMBER_WITHDRAW, PROPOSAL_LIST, PROPOSAL_SHOW, PROPOSAL_WITHDRAW, Withdrawn,
+};
 use crate::governance::overrides::Overrides;
+use crate::governance::progress::{Approval, PROPOSAL_APPROVE};
 use crate::governance::proposal::{Matter, Prefix, Proposal, look};
 use crate::governance::raising::proposals;
 use crate::governance::voters::Voters;
 use crate::governance::wait::Wait;
 use crate::governance::{as_operator, contracts, details, fate, outdated};
-use crate::schema::{Document, Typed};
+use crate::schema::Schema;
 use clap::Subcommand;
 use quorate_client::Client;
 use quorate_client::governance::Raises;
 use quorate_types::contracts::ContractRefusal::{AlreadyPaused, NotPaused, OtherModule};
 use quorate_types::roles::RoleRefusal;
 use quorate_types::{ErrorCode, Refusal};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
@@ -123,10 +126,11 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
     let Found { client, height, proposal, voters, raises } =
         find(context, &Prefix::read_to_approve(id)?).await?;
     let details = details::of((&client, height), &voters, &proposal, true).await?;
-    let mut more = json!({ "kind": proposal.kind(), "changes": show::documents(&details) });
-    if group == Group::Proposal {
-        more["schema"] = "quorate.proposal.approve.v1".into();
-    }
+    let approval = Approval {
+        kind: proposal.kind(),
+        changes: show::documents(&details),
+        is_generic: group == Group::Proposal,
+    };
     if !context.output.is_json() {
         let (id, by) = (proposal.id, voters.named(&proposal.proposer));
         let text = format!("approving {id}, proposed by {by}\n{}", show::changes(&details));
@@ -138,15 +142,17 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
     }
     outdated::check(context, (&client, height), &proposal, &voters).await?;
     let approved = match &proposal.matter {
-        Matter::Raise(_) => raise::approve(context, (raises.expect(FOUND), proposal.id), &voters, more).await,
+        Matter::Raise(_) => {
+            raise::approve(context, (raises.expect(FOUND), proposal.id), &voters, approval).await
+        }
         Matter::Members(change) => {
             let is_last = voters.count(&proposal) + 1 >= usize::from(voters.need);
-            member::approve(context, (&client, height), (proposal.id, change, is_last), ready, more).await
+            member::approve(context, (&client, height), (proposal.id, change, is_last), ready, approval).await
         }
         Matter::Access(changes) => {
             contracts::check_proposed(client.access().since(height), changes).await?;
             let council = Council::of(context, client.clone(), client.access().since(height)).await?;
-            council.approve(&proposal, &voters, more).await
+            council.approve(&proposal, &voters, approval).await
         }
     };
     approved.map_err(|failure| with_way_out(failure, &proposal, &voters))
@@ -165,10 +171,8 @@ pub(super) async fn withdraw(context: &Context, id: &str, group: Group) -> Resul
     };
     let height = withdrawn.map_err(|failure| with_way_out(failure, &proposal, &voters))?;
     let (id, words) = (proposal.id.to_string(), voters.words(&proposal));
-    let mut document = Withdrawn { proposal: id.clone(), height, change: words.clone() }.document();
-    if group == Group::MemberOrOperator {
-        document["schema"] = "quorate.member.withdraw.v1".into();
-    }
+    let kind = if group == Group::Proposal { PROPOSAL_WITHDRAW } else { MEMBER_WITHDRAW };
+    let document = kind.of(&Withdrawn { proposal: id.clone(), height, change: words.clone() });
     context.output.data(&document, || format!("withdrawn {id}: {words}"));
     Ok(())
 }
@@ -209,17 +213,5 @@ fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failu
     }
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "proposal.approve",
-    &[
-        ("proposal", "hash"),
-        ("kind", "string"),
-        ("height", "integer"),
-        ("change", "string"),
-        ("changes", "[ChangeDocument]"),
-        ("approvals", "any"),
-        ("approvals_needed", "integer"),
-        ("effective_from", "any"),
-    ],
-    &[("arithmetic?", "string"), ("joiner?", "seat|null"), ("warnings?", "strings")],
-)];
+pub(super) const DOCUMENTS: &[Schema] =
+    &[PROPOSAL_APPROVE.schema(), PROPOSAL_LIST.schema(), PROPOSAL_SHOW.schema(), PROPOSAL_WITHDRAW.schema()];

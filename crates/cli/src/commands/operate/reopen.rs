@@ -6,6 +6,7 @@
 mod advice;
 mod asking;
 mod choices;
+mod documents;
 mod members;
 mod new_nodes;
 mod places;
@@ -16,23 +17,24 @@ mod steps;
 mod stopped;
 mod whole;
 
-use crate::clock::wall_ms;
 use crate::commands::operate::genesis::refuse_slips;
 use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
 use crate::names::{word, words};
 use crate::options::NodeFile;
-use crate::schema::{Document, Fields};
 use crate::reopen::files::{self, typed};
 use crate::reopen::{Ending, Old, Place, Stage, check_ledger, signing};
+use crate::schema::{Hash, Schema};
 pub(crate) use choices::Options;
 use clap::Subcommand;
+pub(crate) use documents::{Created, Opened};
+use documents::{Planned, REOPEN_ALL, REOPEN_PLAN, REOPEN_SEAL, REOPEN_SIGN, Sealed, Signed};
 pub(super) use new_nodes::check_may_begin_empty;
 use places::CONFIG;
 use quorate_node::{FileConfig, NodeError};
+use quorate_system::wall_ms;
 use quorate_types::{ErrorCode, LedgerTime};
 use report::Report;
-use serde_json::json;
 use std::path::{Path, PathBuf};
 pub(crate) use whole::Whole;
 
@@ -110,12 +112,10 @@ pub(crate) enum Command {
 pub(crate) fn run(context: &Context, command: &Command) -> Result {
     match command {
         Command::All { sources, out, members, yes, options } => {
-            let mut document =
+            let created =
                 Whole { sources, members, options, out, yes: *yes, is_testnet: false }.run(context)?;
-            document["schema"] = json!("quorate.reopen.all.v1");
-            let next = document["next"].as_array().into_iter().flatten().filter_map(|step| step.as_str());
-            let next: String = next.map(|step| format!("\nnext: {step}")).collect();
-            context.output.data(&document, || match document["existed"] == true {
+            let next: String = created.next.iter().map(|step| format!("\nnext: {step}")).collect();
+            context.output.data(&REOPEN_ALL.of(&created), || match created.existed {
                 true => format!("the new ledger in {} exists already{next}", out.display()),
                 false => format!("created the new ledger in {}{next}", out.display()),
             });
@@ -156,9 +156,11 @@ fn seal(context: &Context, file: &NodeFile) -> Result {
     }
     let seal = quorate_storage::reopen::seal(&data).map_err(NodeError::from)?;
     let node = quorate_node::store_at(&data).map_err(NodeError::from)?.node;
-    let document = json!({
-        "schema": "quorate.reopen.seal.v1", "dir": data.display().to_string(), "node": node,
-        "store": seal.store.to_string(), "successors": seal.successors.iter().map(ToString::to_string).collect::<Vec<_>>(),
+    let document = REOPEN_SEAL.of(&Sealed {
+        dir: data.display().to_string(),
+        node: node.clone(),
+        store: seal.store.to_string(),
+        successors: seal.successors.iter().map(Hash::of).collect(),
     });
     context
         .output
@@ -194,9 +196,7 @@ fn plan(context: &Context, sources: &[PathBuf], members: &[String], out: &Path, 
     let successor = ending.first_successor((members, now()), &rivals, refuse_slips)?;
     let report = Report::new(context, &ending, &successor, &rivals)?.accepted(context, options)?;
     successor.plan().write(out)?;
-    let mut document = report.document();
-    document["schema"] = json!("quorate.reopen.plan.v1");
-    document["file"] = json!(out.display().to_string());
+    let document = REOPEN_PLAN.of(&Planned { report: report.document(), file: out.display().to_string() });
     context.output.checks(&document, || report.text());
     let loss = report.waivers();
     context.output.note(format!(
@@ -254,12 +254,13 @@ fn sign(
         node.finish(&successor, &signers)?;
     }
     let names: Vec<&str> = signers.iter().map(|(id, _)| successor.name_of(*id)).collect();
-    let mut document = report.document();
-    document["schema"] = json!("quorate.reopen.sign.v1");
-    document["signed_by"] = json!(names);
-    document["needed"] = json!(needed);
-    document["finished"] = json!(finished.is_some());
-    document["genesis"] = json!(finished.map(|node| node.config.node.genesis.display().to_string()));
+    let document = REOPEN_SIGN.of(&Signed {
+        report: report.document(),
+        signed_by: names.iter().copied().map(str::to_owned).collect(),
+        needed,
+        finished: finished.is_some(),
+        genesis: finished.map(|node| node.config.node.genesis.display().to_string()),
+    });
     let by = if names.is_empty() { String::new() } else { format!(": {}", words(names.iter().copied())) };
     let verdict =
         format!("the plan matches the sources; it needs {needed} signatures, and has {}{by}", names.len());
@@ -289,52 +290,5 @@ fn sign(
     Ok(())
 }
 
-/// What every command says about the end and the opening.
-pub(crate) const REOPENED: Fields = &[
-    ("old_ledger", "hash"),
-    ("end_height", "integer"),
-    ("end_time", "time"),
-    ("end_header", "hash"),
-    ("certified", "{height: integer, source: string, first_height: integer, since: time}|null"),
-    ("later", "[{height: integer, index: integer, txid: hash, outcome: string, reason: any}]"),
-    ("lossless", "boolean"),
-    ("losses", "strings"),
-    ("undone", "strings"),
-    ("counted", "strings"),
-    ("incomplete_topics", "[{topic: bytes, length: integer, held: integer}]"),
-    ("name", "string"),
-    ("ledger", "hash"),
-    ("clone", "boolean"),
-    ("created", "time"),
-    ("opening_height", "integer"),
-    ("opening_header", "hash"),
-    ("state_root", "hash"),
-    ("members", "[seat]"),
-    ("operators", "[named-key]"),
-    ("warnings", "strings"),
-];
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "reopen.all",
-        REOPENED,
-        &[
-            ("out", "string"),
-            ("genesis", "string"),
-            ("sealed", "strings"),
-            ("existed", "boolean"),
-            ("next", "strings"),
-        ],
-    ),
-    ("reopen.plan", REOPENED, &[("file", "string")]),
-    (
-        "reopen.seal",
-        &[("dir", "string"), ("node", "string"), ("store", "string"), ("successors", "strings")],
-        &[],
-    ),
-    (
-        "reopen.sign",
-        REOPENED,
-        &[("signed_by", "strings"), ("needed", "integer"), ("finished", "boolean"), ("genesis", "any")],
-    ),
-];
+pub(super) const DOCUMENTS: &[Schema] =
+    &[REOPEN_ALL.schema(), REOPEN_PLAN.schema(), REOPEN_SEAL.schema(), REOPEN_SIGN.schema()];

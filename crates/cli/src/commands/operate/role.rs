@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::roles::Right;
 use crate::governance::wait::Wait;
-use crate::schema::Document;
+use crate::schema::Schema;
 use crate::{budget, names};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
@@ -218,15 +218,4 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
     }
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("role.list", &[("height", "integer"), ("registry", "string"), ("roles", "[role]")], &[]),
-    (
-        "role.show",
-        &[("name", "string"), ("budget", "any"), ("grants", "[GrantDocument]")],
-        &[
-            ("height", "integer"),
-            ("registry", "string"),
-            ("holders", "[{key: any, name: any, first: string}]|null"),
-        ],
-    ),
-];
+pub(super) const DOCUMENTS: &[Schema] = &[show::ROLE_LIST.schema(), show::ROLE_SHOW.schema()];

@@ -1,5 +1,6 @@
 //! `quorate rules`: shows and raises the version of the rules that a ledger follows.
 
+mod documents;
 mod files;
 mod raise;
 
@@ -9,13 +10,15 @@ use crate::governance::raising::reports::option_for;
 use crate::governance::raising::standing::summary;
 use crate::governance::wait::Wait;
 use crate::names::words;
-use crate::schema::{ALL_UNPROVEN, Document, Fields};
+use crate::schema::{ALL_UNPROVEN, Hash, Schema};
 use clap::Subcommand;
+use documents::{
+    RULES_APPROVAL, RULES_APPROVE, RULES_PROPOSE, RULES_RAISE, RULES_SHOW, RulesEntry, RulesShown,
+};
 use files::Raising;
 use quorate_client::governance::{RulesReport, known_by_all, reports, statuses};
 use quorate_client::raises::MAX_STEPS;
 use quorate_types::raise::subject;
-use serde_json::{Value, json};
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -94,16 +97,17 @@ async fn show(context: &Context) -> Result {
     let client = context.client(None).await?;
     let members = usize::from(client.trust().members().count());
     let found = reports(&client.trust(), &statuses(&client).await);
-    let document = |(application, report): (&String, &RulesReport)| {
-        json!({
-            "application": application, "active": report.active, "known": report.known,
-            "can_be_raised": known_by_all(report, members) > report.active,
-            "next": summary(application, report.active.saturating_add(1)),
-        })
+    let entry = |(application, report): (&String, &RulesReport)| RulesEntry {
+        application: application.clone(),
+        active: report.active,
+        known: report.known.clone(),
+        can_be_raised: known_by_all(report, members) > report.active,
+        next: summary(application, report.active.saturating_add(1)),
     };
-    let document = json!({
-        "schema": "quorate.rules.show.v1", "ledger": client.trust().ledger().to_string(),
-        "rules": found.iter().map(document).collect::<Vec<Value>>(), "unproven": ALL_UNPROVEN,
+    let document = RULES_SHOW.of(&RulesShown {
+        ledger: Hash::of(client.trust().ledger()),
+        rules: found.iter().map(entry).collect(),
+        unproven: ALL_UNPROVEN,
     });
     context.output.data(&document, || {
         let lines = found.iter().map(|(application, report)| in_words(application, report, members));
@@ -139,42 +143,10 @@ fn in_words(application: &str, report: &RulesReport, members: usize) -> String {
     lines.join("\n")
 }
 
-const APPROVAL: Fields = &[
-    ("ledger", "hash"),
-    ("application", "string"),
-    ("version", "integer"),
-    ("until_ms", "integer"),
-    ("steps", "[{version: integer, summary: any, approvers: strings}]"),
-    ("approvals", "any"),
-    ("approvals_needed", "integer"),
-];
-const STEPS: (&str, &str) = ("steps?", "[{version: integer, height: integer}]");
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("rules.approval", APPROVAL, &[]),
-    ("rules.approve", APPROVAL, &[("approval", "string")]),
-    (
-        "rules.propose",
-        &[("application", "string"), ("version", "integer"), ("approvals_needed", "integer")],
-        &[
-            ("proposal?", "any"),
-            ("approvals?", "any"),
-            ("until_ms?", "any"),
-            ("effective_from?", "any"),
-            ("height?", "integer"),
-            STEPS,
-        ],
-    ),
-    ("rules.raise", &[("application", "string"), ("version", "integer"), ("height", "integer")], &[STEPS]),
-    (
-        "rules.show",
-        &[
-            ("ledger", "hash"),
-            (
-                "rules",
-                "[{application: string, active: integer, known: {*: any}, can_be_raised: boolean, next: any}]",
-            ),
-        ],
-        &[],
-    ),
+pub(super) const DOCUMENTS: &[Schema] = &[
+    RULES_APPROVAL.schema(),
+    RULES_APPROVE.schema(),
+    RULES_PROPOSE.schema(),
+    RULES_RAISE.schema(),
+    RULES_SHOW.schema(),
 ];

@@ -16,8 +16,9 @@ use crate::governance::raising::reports::not_raised;
 use crate::names::words;
 use crate::options::KeyUse;
 use crate::output::Output;
-use crate::schema::{ALL_UNPROVEN, Typed};
-pub(super) use document::Status;
+use crate::schema::ALL_UNPROVEN;
+pub(super) use document::STATUS;
+use document::Status;
 use document::{ComingChange, Node};
 use quorate_client::v1;
 use quorate_node::certificate_warning;
@@ -145,7 +146,7 @@ pub(super) fn show(context: &Context, survey: &Survey) -> u8 {
     };
     let rows: Vec<_> = survey.reports.iter().map(|report| row(report, voters.view, &down)).collect();
     let columns = ["NODE", "ROLE", "STATE", "VIEW", "EXECUTED", "STABLE", "PEERS", "API", "RULES"];
-    context.output.toned_table(&status.document(), "nodes", &columns, &rows);
+    context.output.toned_table(&STATUS.of(&status), "nodes", &columns, &rows);
     context.output.note(quorums.explain());
     context.output.note_line(&Line::new(tone_of(exit), verdict));
     for text in

@@ -1,20 +1,22 @@
 //! `quorate tls`: creates a certificate authority, and issues a TLS certificate to each node.
 
-use crate::clock::{millis, wall_ms};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::safe_files;
-use crate::schema::Document;
+use crate::schema::{Document, Schema, Time};
 use clap::{Args, Subcommand};
 use quorate_crypto::KeyError;
+use quorate_system::wall_ms;
+use quorate_types::time::millis;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, SerialNumber,
 };
-use serde_json::json;
+use serde::Serialize;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Tls {
@@ -82,15 +84,15 @@ struct Authority {
 }
 
 pub(crate) fn run(context: &Context, command: &Tls) -> Result {
-    let (name, options) = match command {
-        Tls::New(options) => ("new", options),
-        Tls::Add(options) => ("add", options),
+    let (document, options) = match command {
+        Tls::New(options) => (TLS_NEW, options),
+        Tls::Add(options) => (TLS_ADD, options),
     };
     let (ca, ca_key) = (options.ca.join("ca.pem"), options.ca.join("ca-key.pem"));
     let (certificate, key) = (options.out.join("tls.pem"), options.out.join("tls-key.pem"));
     let now_ms = wall_ms() / 1_000 * 1_000;
     let mut files = Vec::new();
-    let authority = if name == "new" {
+    let authority = if matches!(command, Tls::New(_)) {
         // Check all paths before writing any file. Otherwise an existing file could stop the
         // command halfway.
         if let Some(taken) = [&ca_key, &ca, &key, &certificate].into_iter().find(|path| path.exists()) {
@@ -129,11 +131,12 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
     replace(&certificate, &pem)?;
     files.extend([&certificate, &key]);
     let expires = crate::output::time(expires_ms);
-    let files: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
-    let document = json!({
-        "schema": format!("quorate.tls.{name}.v1"), "files": files, "hosts": options.hosts, "expires": expires,
-    });
-    context.output.data(&document, || files.join("\n"));
+    let issued = Issued {
+        files: files.iter().map(|file| file.display().to_string()).collect(),
+        hosts: options.hosts.clone(),
+        expires: Time::of(expires_ms),
+    };
+    context.output.data(&document.of(&issued), || issued.files.join("\n"));
     if expires_ms == authority.expires_ms() {
         context.output.note(format!(
             "warning: the authority in {} expires at {expires}, so the certificate does too; renew the authority before then",
@@ -251,10 +254,17 @@ fn replace(path: &Path, text: &str) -> Result {
     safe_files::replace(path, text.as_bytes(), safe_files::PUBLIC).map_err(|error| Failure::io(path, &error))
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    ("tls.add", &[("files", "strings"), ("hosts", "strings"), ("expires", "time")], &[]),
-    ("tls.new", &[("files", "strings"), ("hosts", "strings"), ("expires", "time")], &[]),
-];
+#[derive(Serialize, ToSchema)]
+struct Issued {
+    files: Vec<String>,
+    hosts: Vec<String>,
+    expires: Time,
+}
+
+const TLS_NEW: Document<Issued> = Document::new("tls.new");
+const TLS_ADD: Document<Issued> = Document::new("tls.add");
+
+pub(super) const DOCUMENTS: &[Schema] = &[TLS_NEW.schema(), TLS_ADD.schema()];
 
 #[cfg(test)]
 mod tests {

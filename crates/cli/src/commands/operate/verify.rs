@@ -9,14 +9,15 @@ use crate::failure::{Failure, Result};
 use crate::ledger_files::LedgerFiles;
 use crate::names::word;
 use crate::progress::Progress;
-use crate::schema::Document;
+use crate::schema::{Document, Hash, Schema};
 use clap::{Args, Subcommand};
 use quorate_crypto::public_key_to_text;
 use quorate_proof::TrustRoot;
 use quorate_storage::reopened::NAME;
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
@@ -76,8 +77,8 @@ pub(super) fn audit(
     Ok(report?)
 }
 
-fn removed_document(removed: &Removed) -> Value {
-    json!({ "name": removed.name, "key": public_key_to_text(&removed.key), "block": removed.block })
+fn removed_document(removed: &Removed) -> RemovedClient {
+    RemovedClient { name: removed.name.clone(), key: public_key_to_text(&removed.key), block: removed.block }
 }
 
 fn removed_text(removed: &Removed) -> String {
@@ -98,26 +99,25 @@ fn opening_note(opening: &Opening) -> String {
 
 fn print(context: &Context, trust: &TrustRoot, report: &Report, took: Duration) {
     let (height, certified, removed) = (report.blocks, report.certified, &report.removed_clients);
-    let found = json!({
-        "schema": "quorate.verify.v1",
-        "valid": true,
-        "ledger": trust.ledger().to_string(),
-        "blocks": height,
-        "pruned": report.pruned,
-        "certified": certified,
-        "head": report.head.to_string(),
-        "transactions": report.transactions,
-        "certificates": report.certificates,
-        "signatures": report.signatures,
-        "fewest_signatures": report.fewest_signatures,
-        "signers": report.signers,
-        "state": report.state.to_string(),
-        "removed_clients": removed.as_ref().map(|all| all.iter().map(removed_document).collect::<Vec<_>>()),
-        "replayed": report.replayed,
-        "warnings": report.warnings,
-        "torn_bytes": report.torn_bytes,
-        "seconds": took.as_secs_f64(),
-        "cpu_seconds": quorate_node::metrics::process_usage().0,
+    let found = VERIFY.of(&Verified {
+        valid: true,
+        ledger: Hash::of(trust.ledger()),
+        blocks: height,
+        pruned: report.pruned,
+        certified,
+        head: Hash::of(report.head),
+        transactions: report.transactions,
+        certificates: report.certificates,
+        signatures: report.signatures,
+        fewest_signatures: report.fewest_signatures,
+        signers: report.signers.clone(),
+        state: report.state.to_string(),
+        removed_clients: removed.as_ref().map(|all| all.iter().map(removed_document).collect()),
+        replayed: report.replayed,
+        warnings: report.warnings.clone(),
+        torn_bytes: report.torn_bytes,
+        seconds: took.as_secs_f64(),
+        cpu_seconds: quorate_node::metrics::process_usage().0,
     });
     if let Some(opening) = &report.opening {
         context.output.note(opening_note(opening));
@@ -198,30 +198,36 @@ fn checks(trust: &TrustRoot, report: &Report, took: Duration) -> String {
     lines.join("\n")
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "verify",
-        &[
-            ("valid", "boolean"),
-            ("ledger", "hash"),
-            ("blocks", "integer"),
-            ("pruned", "integer"),
-            ("certified", "integer"),
-            ("head", "hash"),
-            ("transactions", "integer"),
-            ("certificates", "integer"),
-            ("signatures", "integer"),
-            ("fewest_signatures", "integer"),
-            ("signers", "strings"),
-            ("state", "string"),
-            ("removed_clients", "[{name: any, key: string, block: any}]|null"),
-            ("replayed", "boolean"),
-            ("warnings", "strings"),
-            ("torn_bytes", "integer"),
-            ("seconds", "number"),
-            ("cpu_seconds", "number"),
-        ],
-        &[],
-    ),
-    ("verify.compare", &[("equal", "boolean"), ("blocks", "integer"), ("state", "string")], &[]),
-];
+#[derive(Serialize, ToSchema)]
+struct Verified {
+    valid: bool,
+    ledger: Hash,
+    blocks: u64,
+    pruned: u64,
+    certified: u64,
+    head: Hash,
+    transactions: u64,
+    certificates: u64,
+    signatures: u64,
+    fewest_signatures: usize,
+    signers: Vec<String>,
+    state: String,
+    #[schema(required)]
+    removed_clients: Option<Vec<RemovedClient>>,
+    replayed: bool,
+    warnings: Vec<String>,
+    torn_bytes: usize,
+    seconds: f64,
+    cpu_seconds: f64,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RemovedClient {
+    name: String,
+    key: String,
+    block: u64,
+}
+
+const VERIFY: Document<Verified> = Document::new("verify");
+
+pub(super) const DOCUMENTS: &[Schema] = &[VERIFY.schema(), compare::VERIFY_COMPARE.schema()];

@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use crate::failure::Result;
-use crate::schema::Document;
+use crate::schema::Schema;
 use crate::{console, runtime};
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
@@ -25,5 +25,4 @@ pub(super) fn run(context: &Context, options: &Console) -> Result<u8> {
     })
 }
 
-pub(super) const DOCUMENTS: &[Document] =
-    &[("console", &[("url", "string"), ("ledger", "hash"), ("testnet", "boolean")], &[])];
+pub(super) const DOCUMENTS: &[Schema] = &[console::CONSOLE.schema()];

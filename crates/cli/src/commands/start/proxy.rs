@@ -8,14 +8,16 @@ use self::ports::Ports;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::runtime;
-use crate::schema::Document;
+use crate::schema::{Document, Schema};
 use axum::Router;
 use clap::{ArgGroup, Args};
 use quorate_proxy::{Address, Health, Options, StartError, Store, consul, etcd, http, kubernetes, receipts};
 use quorate_types::ErrorCode;
 use quorate_types::roles::KeyRange;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
 #[command(mut_group("Protocols", |group| group.required(true)))]
@@ -152,11 +154,16 @@ impl Running {
     }
 
     pub(super) fn document(&self) -> Value {
-        let mut document = json!({ "schema": "quorate.proxy.v1" });
-        for (name, address) in &self.addresses {
-            document[name] = address.to_string().into();
-        }
-        document
+        let at = |wanted: &str| {
+            self.addresses.iter().find(|(name, _)| *name == wanted).map(|(_, address)| address.to_string())
+        };
+        PROXY.of(&Addresses {
+            etcd: at("etcd"),
+            consul: at("consul"),
+            kubernetes: at("kubernetes"),
+            http: at(HTTP),
+            metrics: at("metrics"),
+        })
     }
 
     /// Waits until the proxy cannot go on.
@@ -229,14 +236,26 @@ fn stopped(why: String) -> Failure {
         .only_fix("run the version that the replicas run; if this is that version, report the error")
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "proxy",
-    &[
-        ("etcd?", "string"),
-        ("consul?", "string"),
-        ("kubernetes?", "string"),
-        ("http?", "string"),
-        ("metrics?", "string"),
-    ],
-    &[],
-)];
+/// Where the proxy serves each protocol.
+#[derive(Serialize, ToSchema)]
+struct Addresses {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    etcd: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    consul: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    kubernetes: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    http: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    metrics: Option<String>,
+}
+
+const PROXY: Document<Addresses> = Document::new("proxy");
+
+pub(super) const DOCUMENTS: &[Schema] = &[PROXY.schema()];

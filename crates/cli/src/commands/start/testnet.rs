@@ -2,22 +2,23 @@
 //! testnet keeps its files when it stops.
 
 mod chaos;
+mod documents;
 mod logs;
 mod net;
 mod reopen;
 mod up;
 
-use crate::clock::millis;
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
 use crate::names::check_new;
 use crate::options::{NewLedger, duration, percent, replica};
-use crate::schema::Document;
+use crate::schema::{Hash, Schema};
 use clap::{Args, Subcommand};
+use documents::{Created, Link, Replica, Status, TESTNET_CHAOS, TESTNET_NEW, TESTNET_STATUS};
 use quorate_testnet::control::{self, NodeState, Request, ask};
 use quorate_testnet::links::Rule;
 use quorate_testnet::{Error, Plan, Testnet, create, create_with_standby};
-use serde_json::{Value, json};
+use quorate_types::time::millis;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -287,9 +288,12 @@ fn new(context: &Context, options: NewTestnet) -> Result {
         if options.ledger.standby { create_with_standby(&dir, &plan) } else { create(&dir, &plan) }?;
     let trust = read_genesis(&dir.join("genesis.toml"))?;
     let arithmetic = trust.members().quorums().explain();
-    let document = json!({
-        "schema": "quorate.testnet.new.v1", "dir": dir.display().to_string(), "name": testnet.name,
-        "ledger": testnet.ledger, "arithmetic": arithmetic, "endpoints": testnet.endpoints(),
+    let document = TESTNET_NEW.of(&Created {
+        dir: dir.display().to_string(),
+        name: testnet.name.clone(),
+        ledger: Hash::of(&testnet.ledger),
+        arithmetic: arithmetic.clone(),
+        endpoints: testnet.endpoints(),
     });
     context.output.data(&document, || {
         format!(
@@ -349,10 +353,10 @@ fn describe(node: &NodeState) -> String {
 fn status(context: &Context, dir: &Path) -> Result {
     let dir = resolve(dir);
     let reply = ask(&dir, &Request::Status)?;
-    let document = json!({
-        "schema": "quorate.testnet.status.v1", "dir": dir.display().to_string(),
-        "nodes": reply.nodes.iter().map(node_document).collect::<Vec<_>>(),
-        "links": reply.links.iter().map(net::document).collect::<Vec<_>>(),
+    let document = TESTNET_STATUS.of(&Status {
+        dir: dir.display().to_string(),
+        nodes: reply.nodes.iter().map(Replica::of).collect(),
+        links: reply.links.iter().map(Link::of).collect(),
     });
     let dash = || "-".to_owned();
     let rows: Vec<Vec<String>> = reply
@@ -371,12 +375,6 @@ fn status(context: &Context, dir: &Path) -> Result {
     Ok(())
 }
 
-fn node_document(node: &NodeState) -> Value {
-    json!({
-        "name": node.name, "state": node.state, "pid": node.pid, "since_ms": node.since_ms, "ended": node.ended,
-    })
-}
-
 fn wait_until_free(dir: &Path) {
     let deadline = Instant::now() + RELEASE_LIMIT;
     while control::is_up(dir) && Instant::now() < deadline {
@@ -384,48 +382,5 @@ fn wait_until_free(dir: &Path) {
     }
 }
 
-const EVENTS: &str = "[{at_ms: integer, node: any, what: string, effect: any, had_effect: boolean,
-    acknowledged: integer, recovered_ms: integer}]";
-const LINKS: &str = "[{from: any, to: any, delay_ms: number, jitter_ms: number, loss_percent: number,
-    duplicate_percent: number, rate: any, uplink: any, cut: boolean, passed: integer, lost: integer,
-    held: integer, doubled: integer}]";
-
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "testnet.chaos",
-        &[
-            ("seed", "integer"),
-            ("events", EVENTS),
-            ("acknowledged", "integer"),
-            ("unknown", "integer"),
-            ("longest_wait_ms", "integer"),
-            ("checks", "strings"),
-        ],
-        &[],
-    ),
-    (
-        "testnet.new",
-        &[
-            ("dir", "string"),
-            ("name", "string"),
-            ("ledger", "hash"),
-            ("arithmetic", "string"),
-            ("endpoints", "strings"),
-        ],
-        &[],
-    ),
-    (
-        "testnet.reopen",
-        crate::commands::operate::reopen::REOPENED,
-        &[("dir", "string"), ("archive", "string"), ("sealed?", "strings")],
-    ),
-    (
-        "testnet.status",
-        &[
-            ("dir", "string"),
-            ("nodes", "[{name: string, state: string, pid: any, since_ms: integer, ended: any}]"),
-            ("links", LINKS),
-        ],
-        &[],
-    ),
-];
+pub(super) const DOCUMENTS: &[Schema] =
+    &[TESTNET_NEW.schema(), TESTNET_STATUS.schema(), TESTNET_CHAOS.schema(), reopen::TESTNET_REOPEN.schema()];

@@ -2,9 +2,10 @@
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::schema::Document;
+use crate::schema::{Document, Schema};
 use quorate_types::ErrorCode;
-use serde_json::{Value, json};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 pub(super) fn run(context: &Context, code: &str) -> Result {
     if code == "list" {
@@ -15,8 +16,8 @@ pub(super) fn run(context: &Context, code: &str) -> Result {
                 vec![text.code.to_owned(), text.exit.to_string(), text.what.to_owned()]
             })
             .collect();
-        let codes: Vec<Value> = ErrorCode::ALL.iter().map(|code| document(*code)).collect();
-        let list = json!({ "schema": "quorate.explain.list.v1", "codes": codes });
+        let list = EXPLAIN_LIST
+            .of(&CodeList { codes: ErrorCode::ALL.iter().map(|code| explained(*code)).collect() });
         context.output.table(&list, "codes", &["CODE", "EXIT", "WHAT"], &rows);
         return Ok(());
     }
@@ -26,10 +27,8 @@ pub(super) fn run(context: &Context, code: &str) -> Result {
             .why("error codes are Q and four digits, such as Q0412")
             .fix("list all codes: quorate explain list")
     })?;
-    let mut explained = document(code);
-    explained["schema"] = json!("quorate.explain.v1");
-    let text = code.text();
-    context.output.data(&explained, || {
+    let text = explained(code);
+    context.output.data(&EXPLAIN.of(&text), || {
         format!(
             "{}: {}\n  why: {}\n  fix: {}\n  exit code {}",
             text.code, text.what, text.why, text.fix, text.exit
@@ -38,16 +37,26 @@ pub(super) fn run(context: &Context, code: &str) -> Result {
     Ok(())
 }
 
-fn document(code: ErrorCode) -> Value {
+fn explained(code: ErrorCode) -> Explained {
     let text = code.text();
-    json!({ "code": text.code, "what": text.what, "why": text.why, "fix": text.fix, "exit": text.exit })
+    Explained { code: text.code, what: text.what, why: text.why, fix: text.fix, exit: text.exit }
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[
-    (
-        "explain",
-        &[("code", "string"), ("what", "string"), ("why", "string"), ("fix", "string"), ("exit", "integer")],
-        &[],
-    ),
-    ("explain.list", &[("codes", "[explain]")], &[]),
-];
+#[derive(Serialize, ToSchema)]
+struct Explained {
+    code: &'static str,
+    what: &'static str,
+    why: &'static str,
+    fix: &'static str,
+    exit: u8,
+}
+
+#[derive(Serialize, ToSchema)]
+struct CodeList {
+    codes: Vec<Explained>,
+}
+
+const EXPLAIN: Document<Explained> = Document::new("explain");
+const EXPLAIN_LIST: Document<CodeList> = Document::new("explain.list");
+
+pub(super) const DOCUMENTS: &[Schema] = &[EXPLAIN.schema(), EXPLAIN_LIST.schema()];

@@ -2,16 +2,16 @@
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::schema::{Catalogue, Document};
+use crate::schema::{Catalogue, Document, Schema};
 use quorate_types::ErrorCode;
-use serde_json::json;
+use serde::Serialize;
+use utoipa::ToSchema;
 
 pub(super) fn run(context: &Context, documents: &Catalogue, name: Option<&str>) -> Result {
     match name {
         None => {
-            let names = documents.names();
-            let list = json!({ "schema": "quorate.schema.list.v1", "names": names });
-            context.output.data(&list, || names.join("\n"));
+            let list = SchemaList { names: documents.names() };
+            context.output.data(&SCHEMA_LIST.of(&list), || list.names.join("\n"));
         }
         Some(name) => {
             let found = documents.find(name).ok_or_else(|| {
@@ -26,4 +26,11 @@ pub(super) fn run(context: &Context, documents: &Catalogue, name: Option<&str>) 
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[("schema.list", &[("names", "strings")], &[])];
+#[derive(Serialize, ToSchema)]
+struct SchemaList {
+    names: Vec<&'static str>,
+}
+
+const SCHEMA_LIST: Document<SchemaList> = Document::new("schema.list");
+
+pub(super) const DOCUMENTS: &[Schema] = &[SCHEMA_LIST.schema()];

@@ -1,28 +1,34 @@
 //! `quorate version`: prints the version of this program.
 
 use crate::context::Context;
-use crate::schema::Document;
-use serde_json::json;
+use crate::schema::{Document, Schema};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 pub(super) fn run(context: &Context) {
     let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("QUORATE_COMMIT"));
-    let document = json!({
-        "schema": "quorate.version.v1", "version": version, "format": quorate_types::limits::STORE_FORMAT,
-        "mutants": quorate_types::mutants::BUILT_IN, "commit": commit,
-        "os": std::env::consts::OS, "arch": std::env::consts::ARCH,
+    let document = VERSION.of(&Version {
+        version,
+        format: quorate_types::limits::STORE_FORMAT,
+        mutants: quorate_types::mutants::BUILT_IN,
+        commit,
+        os: std::env::consts::OS,
+        arch: std::env::consts::ARCH,
     });
     context.output.data(&document, || format!("quorate {version} (commit {commit})"));
 }
 
-pub(super) const DOCUMENTS: &[Document] = &[(
-    "version",
-    &[
-        ("version", "string"),
-        ("format", "integer"),
-        ("os", "string"),
-        ("arch", "string"),
-        ("mutants", "boolean"),
-        ("commit", "string"),
-    ],
-    &[],
-)];
+#[derive(Serialize, ToSchema)]
+struct Version {
+    version: &'static str,
+    format: u32,
+    /// Whether this build contains the deliberate mistakes that tests use.
+    mutants: bool,
+    commit: &'static str,
+    os: &'static str,
+    arch: &'static str,
+}
+
+const VERSION: Document<Version> = Document::new("version");
+
+pub(super) const DOCUMENTS: &[Schema] = &[VERSION.schema()];

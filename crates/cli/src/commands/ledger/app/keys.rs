@@ -1,16 +1,16 @@
 //! `quorate app keys`: lists the keys of an application or a contract, with proven values.
 
+use super::documents::{APP_KEYS, KeysHead, Pair};
 use super::{key_from, other_than_kv};
 use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::Result;
-use crate::output::{List, bytes};
-use crate::pages::{Lister, Pages, Prefix, end};
+use crate::pages::{Lister, Listing, Next, Pages, Prefix, Source, tail};
 use clap::Args;
+use quorate_api::json::Bytes;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_list_request::AppScan;
 use quorate_client::{AppEntry, Client, v1};
-use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
@@ -39,7 +39,6 @@ pub(crate) struct Keys {
     consistency: String,
 }
 
-const SCHEMA: &str = "quorate.app.keys.v1";
 const COLUMNS: &[&str] = &["KEY", "VALUE"];
 
 pub(super) async fn run(
@@ -60,12 +59,10 @@ pub(super) async fn run(
     let mut page = keys.next().await?;
     let height = keys.heights().first;
     context.output.note(format!("each entry is proven at block {height}; a gateway could leave one out"));
-    let head = json!({
-        "schema": SCHEMA, "application": app, "height": height, "consistency": "current",
-        "current": true, "unproven": keys.unproven(),
-    });
-    let mut list = List::new(context.output, head, "entries", COLUMNS);
-    let document = |entry: &AppEntry| document(&entry.key, &entry.value);
+    let source = Source { height, consistency: "current", current: true, unproven: Some(keys.unproven()) };
+    let mut list =
+        Listing::new(context.output, &APP_KEYS, &KeysHead { application: app.clone(), source }, COLUMNS);
+    let document = |entry: &AppEntry| Pair::of(&entry.key, &entry.value);
     let row = |entry: &AppEntry| vec![context.output.cell(&entry.key), context.output.cell(&entry.value)];
     let (mut left, mut last) = (limit.map_or(usize::MAX, |limit| limit as usize), None);
     let more = loop {
@@ -78,8 +75,8 @@ pub(super) async fn run(
         }
         page = keys.next().await?;
     };
-    let next = last.filter(|_| more).map(|last| (bytes(&last), after_text(&last, &prefix, hex)));
-    end(context, (Some(list), keys.heights()), "--after", next);
+    let next = last.filter(|_| more).map(|last| next_after(&last, &prefix, hex));
+    list.end(&tail(context, keys.heights(), "--after", next));
     Ok(())
 }
 
@@ -96,30 +93,27 @@ async fn agreed(
     };
     let lister = Lister::new(client, true).await?;
     let mut pages = Pages::begin(lister, limit, page, Lister::page, |answer| &mut answer.entries).await?;
-    let mut head = pages.pager.source(context, SCHEMA, &pages.endpoint);
-    head["application"] = json!(scan.app);
-    let mut list = List::new(context.output, head, "entries", COLUMNS);
+    let head =
+        KeysHead { application: scan.app.clone(), source: pages.pager.source(context, &pages.endpoint) };
+    let mut list = Listing::new(context.output, &APP_KEYS, &head, COLUMNS);
     let row = |entry: &v1::KvEntry| vec![context.output.cell(&entry.key), context.output.cell(&entry.value)];
     while let Some(entries) = pages.next().await? {
-        list.page(&entries, |entry| document(&entry.key, &entry.value), row);
+        list.page(&entries, |entry| Pair::of(&entry.key, &entry.value), row);
     }
     let last = pages.last.filter(|_| pages.more);
-    let next = last.map(|last| (bytes(&last.key), after_text(&last.key, &scan.prefix, is_hex)));
-    pages.pager.end(context, list, next);
+    let next = last.map(|last| next_after(&last.key, &scan.prefix, is_hex));
+    list.end(&pages.pager.tail(context, next));
     Ok(())
 }
 
-fn document(key: &[u8], value: &[u8]) -> Value {
-    json!({ "key": bytes(key), "value": bytes(value) })
-}
-
-/// What must follow `--after` for the list to go on after `last`.
-fn after_text(last: &[u8], prefix: &[u8], is_hex: bool) -> String {
-    match hex::encode(last) {
+/// What must follow `--after` for the list to go on after `last`, as JSON and as text.
+fn next_after(last: &[u8], prefix: &[u8], is_hex: bool) -> (Next, String) {
+    let text = match hex::encode(last) {
         digits if is_hex => digits,
         // No argument can hold a zero byte.
         _ if !last.contains(&0) => shell_word(last),
         digits if prefix.is_empty() => format!("{digits} --hex"),
         digits => format!("{digits} --hex, and write the prefix as {}", hex::encode(prefix)),
-    }
+    };
+    (Next::After(Bytes::of(last)), text)
 }

@@ -4,17 +4,22 @@
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use quorate_crypto::{Claim, Ed25519Signer, Ed25519Verifier, Rule, Signer, Verifier};
+use serde::Serialize;
 use std::io::Write;
 use std::time::{Duration, Instant};
+use utoipa::ToSchema;
 
 /// This machine's limits, in operations per second.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Serialize, ToSchema)]
 pub(super) struct Floor {
     /// Signatures per second that one core verifies without batching.
+    #[serde(rename = "verify_single_per_core_s")]
     pub(super) verify_single: f64,
     /// Signatures per second that one core verifies in batches of 400.
+    #[serde(rename = "verify_batch_per_core_s")]
     pub(super) verify_batch: f64,
     /// Synced 4 KiB writes per second.
+    #[serde(rename = "syncs_per_s")]
     pub(super) syncs: f64,
 }
 

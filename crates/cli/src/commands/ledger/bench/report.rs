@@ -1,6 +1,7 @@
 //! Formats the results of `quorate tx bench` as JSON and as text.
 
 use super::Bench;
+use super::document::{Joined, Latency, Results, TX_BENCH};
 use super::floor::Floor;
 use super::measured::Measured;
 use crate::context::Context;
@@ -9,7 +10,7 @@ use crate::safe_files;
 use hdrhistogram::Histogram;
 use quorate_client::v1;
 use quorate_types::{ErrorCode, Quorums};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::path::Path;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
@@ -53,11 +54,11 @@ pub(super) fn report(
     floor: Option<Floor>,
     measured: &Measured,
 ) -> Result {
-    let document = document(options, replicas, floor, measured);
+    let results = results(options, replicas, floor, measured);
     if let Some(path) = &options.hdr {
         write_distribution(path, &measured.latencies.lock().unwrap_or_else(PoisonError::into_inner))?;
     }
-    context.output.data(&document, || text(&document));
+    context.output.data(&TX_BENCH.of(&results), || text(&results));
     if replicas.after.is_empty() {
         context.output.note("no replica answers any more, so block count and CPU time are unknown");
     }
@@ -76,7 +77,7 @@ pub(super) fn report(
     Ok(())
 }
 
-fn document(options: &Bench, replicas: &Replicas, floor: Option<Floor>, measured: &Measured) -> Value {
+fn results(options: &Bench, replicas: &Replicas, floor: Option<Floor>, measured: &Measured) -> Results {
     let latencies = measured.latencies.lock().unwrap_or_else(PoisonError::into_inner);
     let millis = |quantile: f64| latencies.value_at_quantile(quantile) as f64 / 1_000.0;
     let committed = measured.committed.load(Ordering::Relaxed);
@@ -90,47 +91,48 @@ fn document(options: &Bench, replicas: &Replicas, floor: Option<Floor>, measured
         (false, None) => "transactions",
     };
     let (quorums, limits) = (&replicas.quorums, &replicas.limits);
-    let mut document = json!({
-        "schema": "quorate.tx.bench.v1",
-        "n": quorums.members(), "f": quorums.faults(), "quorum": quorums.strong(),
-        "block_max_txs": limits.block_max_txs, "block_max_bytes": limits.block_max_bytes, "window": limits.window,
-        "checkpoint_every": limits.checkpoint_every, "depth": limits.depth,
-        "clients": options.clients, "keys": options.keys, "size": options.size,
-        "operations_per_tx": options.appends.unwrap_or(1),
-        "reads": options.reads,
-        "loop": if options.rate.is_some() { "open" } else { "closed" },
-        "seconds": seconds,
-        "unit": unit,
-        "committed": committed, "others": measured.others().values().sum::<u64>(),
-        "reasons": reasons(measured),
-        "throughput": committed as f64 / seconds, "blocks": blocks,
-        "txs_per_block": per(transactions as f64, blocks),
-        "latency_ms": { "p50": millis(0.5), "p90": millis(0.9), "p99": millis(0.99), "p999": millis(0.999),
-                        "max": latencies.max() as f64 / 1_000.0 },
-        "replica_cpu_seconds_per_1000_txs": per_thousand(transactions),
-    });
-    if options.writer {
-        document["operations_per_tx"] =
-            json!((committed + transactions / 2).checked_div(transactions).unwrap_or(0));
-        document["writer"] = json!({
-            "transactions": transactions, "writes_per_tx": per(committed as f64, transactions),
-            "replica_cpu_seconds_per_1000_writes": per_thousand(committed),
-        });
-    }
-    if let Some(floor) = floor {
-        document["floor"] = json!({
-            "verify_single_per_core_s": floor.verify_single, "verify_batch_per_core_s": floor.verify_batch,
-            "syncs_per_s": floor.syncs,
-        });
-    }
-    document
-}
-
-/// How many transactions did not commit, by error code.
-fn reasons(measured: &Measured) -> Value {
     let others = measured.others();
-    let counted = others.iter().filter_map(|(code, count)| Some(((*code)?.code().to_owned(), json!(count))));
-    Value::Object(counted.collect())
+    Results {
+        n: quorums.members(),
+        f: quorums.faults(),
+        quorum: quorums.strong(),
+        block_max_txs: limits.block_max_txs,
+        block_max_bytes: limits.block_max_bytes,
+        window: limits.window,
+        checkpoint_every: limits.checkpoint_every,
+        depth: limits.depth,
+        clients: options.clients,
+        keys: options.keys,
+        size: options.size,
+        operations_per_tx: match options.writer {
+            true => (committed + transactions / 2).checked_div(transactions).unwrap_or(0),
+            false => options.appends.unwrap_or(1) as u64,
+        },
+        reads: options.reads.clone(),
+        r#loop: if options.rate.is_some() { "open" } else { "closed" },
+        seconds,
+        unit,
+        committed,
+        others: others.values().sum(),
+        reasons: others.iter().filter_map(|(code, count)| Some(((*code)?.code(), *count))).collect(),
+        throughput: (seconds > 0.0).then(|| committed as f64 / seconds),
+        blocks,
+        txs_per_block: per(transactions as f64, blocks),
+        latency_ms: Latency {
+            p50: millis(0.5),
+            p90: millis(0.9),
+            p99: millis(0.99),
+            p999: millis(0.999),
+            max: latencies.max() as f64 / 1_000.0,
+        },
+        replica_cpu_seconds_per_1000_txs: per_thousand(transactions),
+        writer: options.writer.then(|| Joined {
+            transactions,
+            writes_per_tx: per(committed as f64, transactions),
+            replica_cpu_seconds_per_1000_writes: per_thousand(committed),
+        }),
+        floor,
+    }
 }
 
 /// Writes the latency distribution to `path`. Each line has a percentile and a latency in
@@ -143,64 +145,50 @@ fn write_distribution(path: &Path, latencies: &Histogram<u64>) -> Result {
     safe_files::write(path, lines).map_err(|error| Failure::io(path, &error))
 }
 
-fn text(document: &Value) -> String {
-    let number = |pointer: &str| document.pointer(pointer).and_then(Value::as_f64).unwrap_or(0.0);
-    let unit = document["unit"].as_str().unwrap_or_default();
-    let (cpu, cpu_unit) = match document.get("writer") {
-        Some(_) => (format!("{:.3}", number("/writer/replica_cpu_seconds_per_1000_writes")), "writes"),
-        None => (format!("{:.2}", number("/replica_cpu_seconds_per_1000_txs")), "transactions"),
+fn text(results: &Results) -> String {
+    let (throughput, Latency { p50, p90, p99, p999, max }) =
+        (results.throughput.unwrap_or(0.0), &results.latency_ms);
+    let (cpu, cpu_unit) = match &results.writer {
+        Some(writer) => (format!("{:.3}", writer.replica_cpu_seconds_per_1000_writes), "writes"),
+        None => (format!("{:.2}", results.replica_cpu_seconds_per_1000_txs), "transactions"),
     };
+    let Results { n, f, quorum, block_max_txs, block_max_bytes, depth, window, .. } = results;
     let mut lines = vec![
         format!(
-            "cluster     n={} f={} q={}; blocks of at most {} transactions and {} B, depth {}, window {}",
-            document["n"],
-            document["f"],
-            document["quorum"],
-            document["block_max_txs"],
-            document["block_max_bytes"],
-            document["depth"],
-            document["window"]
+            "cluster     n={n} f={f} q={quorum}; blocks of at most {block_max_txs} transactions and \
+             {block_max_bytes} B, depth {depth}, window {window}"
         ),
         format!(
-            "throughput  {:.*} {}/s ({} done in {} s, {} without success)",
-            usize::from(number("/throughput") < 10.0),
-            number("/throughput"),
-            if unit == "transactions" { "tx" } else { unit },
-            document["committed"],
-            document["seconds"],
-            document["others"]
+            "throughput  {throughput:.*} {}/s ({} done in {} s, {} without success)",
+            usize::from(throughput < 10.0),
+            if results.unit == "transactions" { "tx" } else { results.unit },
+            results.committed,
+            // As in JSON, a whole number ends in `.0`.
+            Value::from(results.seconds),
+            results.others
         ),
         format!(
-            "latency     p50 {:.1} ms  p90 {:.1}  p99 {:.1}  p99.9 {:.1}  max {:.1}  (from sending to the \
-             verified answer, {} loop)",
-            number("/latency_ms/p50"),
-            number("/latency_ms/p90"),
-            number("/latency_ms/p99"),
-            number("/latency_ms/p999"),
-            number("/latency_ms/max"),
-            document["loop"].as_str().unwrap_or_default()
+            "latency     p50 {p50:.1} ms  p90 {p90:.1}  p99 {p99:.1}  p99.9 {p999:.1}  max {max:.1}  (from sending \
+             to the verified answer, {} loop)",
+            results.r#loop
         ),
-        format!("blocks      {} ({:.1} transactions each)", document["blocks"], number("/txs_per_block")),
+        format!("blocks      {} ({:.1} transactions each)", results.blocks, results.txs_per_block),
         format!("cpu         {cpu} s per 1,000 {cpu_unit}, all replicas together"),
     ];
-    if let Some(writer) = document.get("writer") {
-        let each = number("/writer/writes_per_tx");
+    if let Some(Joined { transactions, writes_per_tx, .. }) = &results.writer {
         lines.insert(
             2,
-            format!("joined      {each:.1} writes in each of {} transactions", writer["transactions"]),
+            format!("joined      {writes_per_tx:.1} writes in each of {transactions} transactions"),
         );
     }
-    for (code, count) in document["reasons"].as_object().into_iter().flatten() {
+    for (code, count) in &results.reasons {
         let what = code.parse::<ErrorCode>().map_or("", |code| code.text().what);
         lines.push(format!("failed      {count} times {code}: {what}"));
     }
-    if document.get("floor").is_some() {
+    if let Some(Floor { verify_single, verify_batch, syncs }) = results.floor {
         lines.push(format!(
-            "floor       signatures that one core verifies per second: {:.0} one by one, {:.0} in batches; disk \
-             syncs per second: {:.0}",
-            number("/floor/verify_single_per_core_s"),
-            number("/floor/verify_batch_per_core_s"),
-            number("/floor/syncs_per_s")
+            "floor       signatures that one core verifies per second: {verify_single:.0} one by one, \
+             {verify_batch:.0} in batches; disk syncs per second: {syncs:.0}"
         ));
     }
     lines.join("\n")

@@ -5,9 +5,9 @@ use super::record::{Record, Span, Unit};
 use super::repeats::{MAX_KEYS, Repeats};
 use super::source::{Fault, Source};
 use super::spool::{Spool, part_of, place_of};
-use crate::clock::wall_ms;
 use crate::failure::{Failure, Result};
 use quorate_client::{Operation, Operations};
+use quorate_system::wall_ms;
 use quorate_types::{ErrorCode, Signature, Transaction, operation, rules};
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! Keeps count of what is written, and tells the user how to go on if the command stops early.
 
+use super::documents::{AppendedLines, Imported, InDoubt, KV_IMPORT, TOPIC_APPEND_LINES, Totals};
 use super::input::Content;
 use super::record::{Span, Unit};
 use super::source::Source;
@@ -7,11 +8,11 @@ use crate::context::Context;
 use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
 use crate::outcome::{committed, with_sender};
-use crate::output::bytes;
-use crate::schema::{Document, Fields};
+use crate::schema::Hash;
+use quorate_api::json::Bytes;
 use quorate_client::{Client, Outcome, WriteError, Written};
 use quorate_types::{ErrorCode, TransactionId};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::time::Instant;
@@ -353,27 +354,32 @@ impl Report {
     }
 
     fn document(&self, is_complete: bool) -> Value {
-        let doubt = |Doubt { span, id }: &Doubt| json!({ "first": span.first, "last": span.last, "txid": id.map(|id| id.to_string()) });
-        let mut document = json!({
-            "schema": "quorate.kv.import.v1", "complete": is_complete, "dry_run": self.is_dry,
-            "count": self.written,
-            "notes": self.notes, "unit": self.unit.name(),
-            "resume_from": (!is_complete && !self.is_dry).then_some(self.next),
-            "in_doubt": self.doubts.iter().map(doubt).collect::<Vec<_>>(),
-            "first_height": self.heights.map(|heights| heights.first),
-            "last_height": self.heights.map(|heights| heights.last),
-            "last_txid": self.last_id.map(|id| id.to_string()),
-        });
+        let doubt = |Doubt { span, id }: &Doubt| InDoubt {
+            first: span.first,
+            last: span.last,
+            txid: id.map(Hash::of),
+        };
+        let totals = Totals {
+            complete: is_complete,
+            dry_run: self.is_dry,
+            count: self.written,
+            notes: self.notes.clone(),
+            unit: self.unit.name(),
+            resume_from: (!is_complete && !self.is_dry).then_some(self.next),
+            in_doubt: self.doubts.iter().map(doubt).collect(),
+            first_height: self.heights.map(|heights| heights.first),
+            last_height: self.heights.map(|heights| heights.last),
+            last_txid: self.last_id.map(Hash::of),
+        };
         match &self.topic {
-            Some(topic) => {
-                document["schema"] = json!("quorate.topic.append-lines.v1");
-                document["topic"] = bytes(topic);
-                document["first_index"] = json!(self.indices.map(|indices| indices.first));
-                document["last_index"] = json!(self.indices.map(|indices| indices.last));
-            }
-            None => (document["expired"], document["repeated"]) = (json!(self.expired), json!(self.repeated)),
+            Some(topic) => TOPIC_APPEND_LINES.of(&AppendedLines {
+                totals,
+                topic: Bytes::of(topic),
+                first_index: self.indices.map(|indices| indices.first),
+                last_index: self.indices.map(|indices| indices.last),
+            }),
+            None => KV_IMPORT.of(&Imported { totals, expired: self.expired, repeated: self.repeated }),
         }
-        document
     }
 }
 
@@ -413,27 +419,6 @@ pub(super) fn resuming(arguments: &[OsString], unit: Unit, next: u64, was_sorted
     words.extend(arguments[end..].iter().map(word));
     words.join(" ")
 }
-
-/// `count` is the number of records that were written, or checked in a dry run. If the command
-/// has stopped early, `resume_from` is the first line, entry or part that is not known to be
-/// written. `unit` says which.
-const BULK: Fields = &[
-    ("complete", "boolean"),
-    ("dry_run", "boolean"),
-    ("count", "integer"),
-    ("notes?", "strings"),
-    ("unit", "string"),
-    ("resume_from", "any"),
-    ("in_doubt", "[{first: integer, last: integer, txid: hash|null}]"),
-    ("first_height", "any"),
-    ("last_height", "any"),
-    ("last_txid", "any"),
-];
-
-pub(crate) const DOCUMENTS: &[Document] = &[
-    ("kv.import", BULK, &[("expired", "integer"), ("repeated?", "integer")]),
-    ("topic.append-lines", BULK, &[("topic", "bytes"), ("first_index", "any"), ("last_index", "any")]),
-];
 
 #[cfg(test)]
 mod tests {

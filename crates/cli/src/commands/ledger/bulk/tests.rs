@@ -4,7 +4,7 @@ use super::record::Unit;
 use super::report::resuming;
 use super::source::{MAX_RECORD_BYTES, Source};
 use crate::escape::shown;
-use crate::output::bytes;
+use quorate_api::json::Bytes;
 use serde_json::json;
 use std::io::{Cursor, Read};
 
@@ -299,7 +299,7 @@ fn every_form_of_a_list_gives_back_its_bytes() {
         pairs.iter().map(|(key, value)| format!("{}\t7.0\t{}\n", shown(key), shown(value))).collect();
     let entries: Vec<_> = pairs
         .iter()
-        .map(|(key, value)| json!({ "expires": null, "key": bytes(key), "value": bytes(value) }))
+        .map(|(key, value)| json!({ "expires": null, "key": Bytes::of(key), "value": Bytes::of(value) }))
         .collect();
     let list = json!({ "current": true, "entries": entries, "height": 1234, "next": { "hex": "ff" } });
     let each_on_a_line = entries.iter().map(|entry| format!("{entry}\n")).collect();

@@ -1,22 +1,24 @@
 //! Calls and queries a contract, and watches its calls.
 
+use super::documents::{Answer, CONTRACT_CALL, CONTRACT_QUERY, CONTRACT_WATCH, Source, WatchedCall};
 use crate::commands::ledger::tx::dry;
 use crate::context::Context;
 use crate::escape::{for_terminal, shown};
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{check_name, existing, missing};
-use crate::outcome::{Committed, Write, document, line, revision, settled, with_progress, with_sender};
-use crate::output::bytes;
-use crate::pages::agreed;
+use crate::outcome::{Committed, Write, line, settled, with_progress, with_sender};
+use crate::pages::note_agreed;
+use crate::schema::{ALL_UNPROVEN, Hash, Written};
 use crate::values;
 use crate::watch::{Event, Watch, blocks};
 use clap::Args;
+use quorate_api::json::{Bytes, revision};
 use quorate_client::{AgreedAnswer, ClientError, Error, Outcome, QueryAnswer, VerifiedBlock};
 use quorate_types::contracts::{self, BUSY_OUTPUT, DEAF_OUTPUT, MISSING_OUTPUT, PAUSED_OUTPUT, RULES};
 use quorate_types::roles::NO_CALL_OUTPUT;
 use quorate_types::{FailReason, TransactionResult, rules, text_file};
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -91,12 +93,11 @@ pub(super) async fn call(context: &Context, request: Request, dry_run: bool, wri
     if !context.output.is_json() {
         context.output.note(line(&committed));
     }
-    request.print(context, &document("quorate.contract.call.v1", &committed.done), committed.done.output());
+    request.print(context, &CONTRACT_CALL.of(&Written::of(&committed.done)), committed.done.output());
     Ok(())
 }
 
 pub(super) async fn query(context: &Context, request: Request, is_agreed: bool) -> Result {
-    const SCHEMA: &str = "quorate.contract.query.v1";
     let (name, payload) = (&request.name, request.payload()?);
     let client = context.client(None).await?;
     let refused = |error| match error {
@@ -109,7 +110,7 @@ pub(super) async fn query(context: &Context, request: Request, is_agreed: bool) 
             ),
         other => other.into(),
     };
-    if is_agreed {
+    let (output, height, source) = if is_agreed {
         let AgreedAnswer { height, failure, output, .. } =
             client.contract(name).agreed_query(payload).await.map_err(refused)?;
         if let Some(reason) = failure {
@@ -120,26 +121,23 @@ pub(super) async fn query(context: &Context, request: Request, is_agreed: bool) 
                 "f + 1 members agree",
             ));
         }
-        let mut document = agreed(context, SCHEMA, height);
-        document["output"] = bytes(&output);
-        request.print(context, &document, &output);
-        return Ok(());
-    }
-    let QueryAnswer { endpoint, height, failure, output, fuel, .. } =
-        client.contract(name).query(payload).await.map_err(|error| refused(error.into()))?;
-    if let Some(reason) = failure {
-        return Err(explained(
-            Failure::new(reason.into()).unproven(),
-            name,
-            (reason, &output),
-            &format!("according to {endpoint}"),
-        ));
-    }
-    let document = json!({
-        "schema": SCHEMA, "output": bytes(&output), "fuel": fuel, "height": height, "consistency": "local",
-        "endpoint": endpoint, "unproven": ["*"],
-    });
-    context.output.note("one gateway's answer, without a proof");
+        note_agreed(context, height);
+        (output, height, Source::Agreed { current: true })
+    } else {
+        let QueryAnswer { endpoint, height, failure, output, fuel, .. } =
+            client.contract(name).query(payload).await.map_err(|error| refused(error.into()))?;
+        if let Some(reason) = failure {
+            return Err(explained(
+                Failure::new(reason.into()).unproven(),
+                name,
+                (reason, &output),
+                &format!("according to {endpoint}"),
+            ));
+        }
+        context.output.note("one gateway's answer, without a proof");
+        (output, height, Source::Local { endpoint, fuel, unproven: ALL_UNPROVEN })
+    };
+    let document = CONTRACT_QUERY.of(&Answer { output: Bytes::of(&output), height, source });
     request.print(context, &document, &output);
     Ok(())
 }
@@ -218,19 +216,29 @@ pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watc
         }))
     };
     let subject = format!("contract watch {name}{}", if with_failed { " --failed" } else { "" });
-    blocks(context, &client, (watch, subject), calls, |block, (index, outcome, output): (u32, _, _), place, names| {
-        let ((id, signed, _), height) = (&block.transactions[index as usize], block.header.height.get());
-        let (sender, payload) = (&signed.transaction.sender, &signed.transaction.payload);
-        let mut document = json!({
-            "schema": "quorate.contract.watch.v1", "txid": id.to_string(), "height": height, "index": index,
-            "outcome": outcome, "payload": bytes(payload), "output": bytes(&output),
-        });
-        names.add_sender(&mut document, sender);
-        let by = names.end_of_line(context.output, Some(sender));
-        let revision = revision(height, index);
-        let line = Some(format!("{revision}\t{outcome}\t{}\t{}{by}", shown(payload), shown(&output)));
-        let (key, value) = (name.into(), payload.clone());
-        Event { place, document, line, kind: outcome, key, value, revision: Some(revision), index: None }
-    })
+    blocks(
+        context,
+        &client,
+        (watch, subject),
+        calls,
+        |block, (index, outcome, output): (u32, _, _), place, names| {
+            let ((id, signed, _), height) = (&block.transactions[index as usize], block.header.height.get());
+            let (sender, payload) = (&signed.transaction.sender, &signed.transaction.payload);
+            let document = CONTRACT_WATCH.of(&WatchedCall {
+                txid: Hash::of(id),
+                height,
+                index,
+                outcome,
+                payload: Bytes::of(payload),
+                output: Bytes::of(&output),
+                sender: names.sender(sender),
+            });
+            let by = names.end_of_line(context.output, Some(sender));
+            let revision = revision(height, index);
+            let line = Some(format!("{revision}\t{outcome}\t{}\t{}{by}", shown(payload), shown(&output)));
+            let (key, value) = (name.into(), payload.clone());
+            Event { place, document, line, kind: outcome, key, value, revision: Some(revision), index: None }
+        },
+    )
     .await
 }

@@ -1,5 +1,6 @@
 //! The commands that propose changes of contracts.
 
+use super::documents::{CONTRACT_PRUNE, Pruned};
 use super::project::Project;
 use crate::commands::operate::access::keys::client_or_operator;
 use crate::context::Context;
@@ -13,7 +14,6 @@ use clap::{Args, Subcommand};
 use quorate_client::Error;
 use quorate_types::contracts::{ContractChange, ContractRefusal};
 use quorate_types::roles::LedgerChange;
-use serde_json::json;
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Args)]
@@ -102,7 +102,7 @@ pub(super) async fn prune(context: &Context) -> Result {
         .prune_uploads()
         .await
         .map_err(|error| unfinished(error, "some unused uploads may be left", "run the command again"))?;
-    context.output.data(&json!({ "schema": "quorate.contract.prune.v1", "parts": parts }), || {
+    context.output.data(&CONTRACT_PRUNE.of(&Pruned { parts }), || {
         format!("removed {parts} unused {} of modules", if parts == 1 { "part" } else { "parts" })
     });
     Ok(())

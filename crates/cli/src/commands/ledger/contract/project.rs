@@ -1,13 +1,15 @@
 //! Makes the project of a contract in Rust, and builds it with the user's cargo.
 
+use super::documents::{BuiltModule, CONTRACT_BUILD, CONTRACT_NEW, NewProject};
 use super::recipe::{MANIFEST, Packages};
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{Wasm, check_name};
 use crate::output::Output;
+use crate::schema::Hash;
 use clap::ValueEnum;
 use quorate_crypto::sha256;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -60,7 +62,7 @@ pub(super) fn create(output: Output, name: &str, template: Template) -> Result {
         written.map_err(|error| Failure::io(file, &error))?;
     }
     let files = Vec::from_iter(files.into_iter().map(|(file, _)| file));
-    output.data(&json!({ "schema": "quorate.contract.new.v1", "name": name, "files": files }), || {
+    output.data(&CONTRACT_NEW.of(&NewProject { name: name.to_owned(), files }), || {
         format!(
             "wrote the contract {name}/src/lib.rs\n  to test it: quorate contract test {name}\n  to deploy it on a \
              testnet: quorate contract deploy {name}{give}"
@@ -84,7 +86,12 @@ pub(super) fn build(output: Output, folder: &Path) -> Result {
         wasm.hash().to_string(),
         wasm.bytes.len(),
     );
-    let document = json!({ "schema": "quorate.contract.build.v1", "hash": hash, "bytes": bytes, "file": file, "compiler": compiler });
+    let document = CONTRACT_BUILD.of(&BuiltModule {
+        hash: Hash::of(&hash),
+        bytes,
+        file: file.to_string(),
+        compiler: compiler.clone(),
+    });
     output.data(&document, || format!("{hash}  {file}\n  {bytes} bytes, built by {compiler}"));
     Ok(())
 }

@@ -1,15 +1,16 @@
 //! `contract test`: runs the tests natively, and repeats the calls that they record in the sandbox.
 
+use super::documents::{CONTRACT_TEST, Tested, TestedCall};
 use super::project::{Project, run};
 use super::stand_in::{LookedUp, StandIn};
 use crate::escape::shown;
 use crate::failure::{Failure, Result};
-use crate::output::{Output, bytes};
+use crate::output::Output;
+use quorate_api::json::Bytes;
 use quorate_sandbox::{Contract, Ending, EngineFailure, State, run_call};
 use quorate_types::contracts::{CallContext, RULES, SMALL_RESERVES};
 use quorate_types::{ErrorCode, rules};
 use serde::Deserialize;
-use serde_json::json;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
@@ -174,12 +175,16 @@ fn compare(call: &Repeated, expected: &[u8], ending: Ending) -> Result {
 }
 
 fn report(output: Output, calls: &[Repeated]) {
-    let entry = |call: &Repeated| json!({ "test": call.test, "payload": bytes(&call.payload), "outcome": word(call.ok), "fuel": call.fuel });
+    let entry = |call: &Repeated| TestedCall {
+        test: call.test.clone(),
+        payload: Bytes::of(&call.payload),
+        outcome: word(call.ok),
+        fuel: call.fuel,
+    };
     let row = |call: &Repeated| {
         vec![call.test.clone(), request(call), word(call.ok).to_owned(), call.fuel.to_string()]
     };
-    let document =
-        json!({ "schema": "quorate.contract.test.v1", "calls": Vec::from_iter(calls.iter().map(entry)) });
+    let document = CONTRACT_TEST.of(&Tested { calls: calls.iter().map(entry).collect() });
     output.table(
         &document,
         "calls",
@@ -227,6 +232,7 @@ mod tests {
     use super::*;
     use crate::colour::Color;
     use crate::output::Format;
+    use serde_json::json;
 
     #[test]
     fn a_call_that_ends_otherwise_in_the_sandbox_is_named() {

@@ -1,15 +1,23 @@
 //! Shows the contracts of a ledger, from proven states.
 
+use super::documents::{CONTRACT_LIST, CONTRACT_SHOW, ContractDocument, ContractList};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{existing, refused};
+use crate::governance::documents::COMPLETENESS;
 use crate::safe_files;
+use crate::schema::Hash;
 use quorate_types::contracts::ContractRecord;
-use serde_json::{Value, json};
 use std::path::Path;
 
-fn document(name: &str, ContractRecord { paused, deployed, module }: &ContractRecord) -> Value {
-    json!({ "name": name, "hash": module.hash.to_string(), "bytes": module.bytes, "deployed": deployed.get(), "paused": paused })
+fn document(name: &str, ContractRecord { paused, deployed, module }: &ContractRecord) -> ContractDocument {
+    ContractDocument {
+        name: name.to_owned(),
+        hash: Hash::of(module.hash),
+        bytes: module.bytes,
+        deployed: deployed.get(),
+        paused: *paused,
+    }
 }
 
 const fn state(record: &ContractRecord) -> &'static str {
@@ -30,8 +38,7 @@ pub(super) async fn list(context: &Context) -> Result {
         ]
     };
     let entries = Vec::from_iter(contracts.iter().map(|(name, record)| document(name, record)));
-    let document =
-        json!({ "schema": "quorate.contract.list.v1", "contracts": entries, "unproven": ["completeness"] });
+    let document = CONTRACT_LIST.of(&ContractList { contracts: entries, unproven: COMPLETENESS });
     context.output.table(
         &document,
         "contracts",
@@ -49,9 +56,8 @@ pub(super) async fn one(context: &Context, name: &str, save: Option<&Path>) -> R
         let wasm = access.module(&record.module).await?.map_err(refused)?;
         safe_files::create(path, &wasm, safe_files::PUBLIC).map_err(|error| Failure::io(path, &error))?;
     }
-    let (mut document, ContractRecord { deployed, module, .. }) = (document(name, &record), &record);
-    document["schema"] = "quorate.contract.show.v1".into();
-    context.output.data(&document, || {
+    let ContractRecord { deployed, module, .. } = &record;
+    context.output.data(&CONTRACT_SHOW.of(&document(name, &record)), || {
         format!(
             "{name}  {}\n  module {}\n  {} bytes, deployed in block {deployed}",
             state(&record),

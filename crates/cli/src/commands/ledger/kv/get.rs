@@ -1,7 +1,7 @@
 //! `quorate kv get`: reads one key, with the guarantee that the user chooses.
 
+use super::documents::{Got, KV_GET, Proof};
 use crate::checks::has_keys;
-use crate::clock::wall_ms;
 use crate::commands::ledger::receipt::write_proof;
 use crate::commands::ledger::sealing::{Item, Open, Opening, does_not_open};
 use crate::context::Context;
@@ -9,17 +9,19 @@ use crate::escape::quoted;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::options::{KeyUse, duration};
-use crate::outcome::{Write, revision, write_with};
-use crate::output::{bytes, time};
+use crate::outcome::{Write, write_with};
+use crate::output::time;
+use crate::schema::{ALL_UNPROVEN, Hash, Time};
 use clap::Args;
+use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::{Name, is_sealed};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
     Client, ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations, ProvenRead,
 };
+use quorate_system::wall_ms;
 use quorate_types::StateKey;
 use quorate_types::operation::StoredValue;
-use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
@@ -62,7 +64,7 @@ pub(crate) struct Get {
 struct Found {
     stored: StoredValue,
     consistency: &'static str,
-    proof: Value,
+    proof: Option<Proof>,
     /// The height and the time of the block at which it was read.
     block: (u64, u64),
 }
@@ -155,7 +157,7 @@ async fn get_ordered(context: &Context, client: &Client, how: &Write, name: &[u8
         return Err(absent(name, why));
     };
     let proof =
-        json!({ "kind": "receipt", "txid": verified.id.to_string(), "signers": verified.signers.len() });
+        Some(Proof { kind: "receipt", txid: Some(Hash::of(verified.id)), signers: verified.signers.len() });
     Ok(Found {
         stored: found,
         consistency: "ordered",
@@ -189,7 +191,7 @@ fn proven(client: &Client, how: &Write, name: &[u8], read: &ProvenRead) -> Resul
     let Some(found) = read.kv(0) else {
         return Err(absent(name, format!("proven absent in block {} by {signers} members", header.height)));
     };
-    let proof = json!({ "kind": "state", "signers": signers });
+    let proof = Some(Proof { kind: "state", txid: None, signers });
     Ok(Found { stored: found, consistency, proof, block: (header.height.get(), header.time.0) })
 }
 
@@ -226,7 +228,7 @@ async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result<Fo
     Ok(Found {
         stored: found,
         consistency: "local",
-        proof: Value::Null,
+        proof: None,
         block: (answer.height, answer.block_time_ms),
     })
 }
@@ -245,19 +247,18 @@ async fn print(context: &Context, client: &Client, name: &[u8], found: Found, op
             .into_iter()
             .for_each(|by| context.output.note(by)),
     }
-    let mut document = json!({
-        "schema": "quorate.kv.get.v1",
-        "key": bytes(name),
-        "value": bytes(item.bytes()),
-        "revision": revision(found.height, found.index),
-        "height": height,
-        "block_time": time(block_time),
-        "consistency": consistency,
-        "unproven": Vec::from_iter(proof.is_null().then_some("*")),
-        "proof": proof,
-    });
-    item.mark(&mut document, "value");
-    context.output.value(&document, item.bytes());
+    let got = Got {
+        key: Bytes::of(name),
+        value: Bytes::of(item.bytes()),
+        revision: revision(found.height, found.index),
+        height,
+        block_time: Time::of(block_time),
+        consistency,
+        unproven: if proof.is_none() { ALL_UNPROVEN } else { &[] },
+        proof,
+        sealed: item.sealing().sealed,
+    };
+    context.output.value(&KV_GET.of(&got), item.bytes());
     Ok(())
 }
 

@@ -1,17 +1,18 @@
 //! `quorate kv watch`: finds the changes to the watched keys.
 
+use super::documents::{Changed, KV_WATCH};
 use crate::checks::has_keys;
 use crate::commands::ledger::sealing::{Item, Open};
 use crate::context::Context;
 use crate::escape::{quoted, shell_word, shown};
 use crate::failure::Result;
 use crate::key_names::KeyNames;
-use crate::outcome::revision;
-use crate::output::{Output, bytes};
+use crate::output::Output;
+use crate::schema::Hash;
 use crate::watch::{Event, Feed, Place, Watch};
+use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::Name;
 use quorate_client::{BlockChanges, Change, PublicKey};
-use serde_json::json;
 
 /// Watches the key `name` or, if `name` is `None`, all keys that begin with `prefix`. With `raw`, prints
 /// only the new values.
@@ -56,9 +57,9 @@ pub(super) async fn follow(
             if let Some(item) = item.as_ref().filter(|_| raw) {
                 item.warn_if_left_out(context.output, &format!("the value of {}", quoted(&change.key)));
             }
-            let mut event = event(context.output, (height, place), (change, item), (sender, &names));
-            event.document["expiries_complete_from"] = json!(complete_from);
-            event.document["may_miss_expiries"] = json!(gap.is_some());
+            let expiries = (complete_from, gap.is_some());
+            let mut event =
+                event(context.output, (height, place), (change, item), (sender, &names), expiries);
             event.line.take_if(|_| raw);
             events.push(event);
         }
@@ -73,6 +74,7 @@ fn event(
     (height, place): (u64, Place),
     (change, item): (Change, Option<Item>),
     (sender, names): (Option<PublicKey>, &KeyNames),
+    (expiries_complete_from, may_miss_expiries): (Option<u64>, bool),
 ) -> Event {
     let kind = match &item {
         Some(item) => item.event("put"),
@@ -81,20 +83,19 @@ fn event(
     };
     // A revision names the transaction that wrote a key, and a key expires without one.
     let revision = (!change.is_expiry()).then(|| revision(height, change.index));
-    let mut document = json!({
-        "schema": "quorate.kv.watch.v1",
-        "event": kind,
-        "key": bytes(&change.key),
-        "value": item.as_ref().map(|item| bytes(item.bytes())),
-        "revision": revision,
-        "height": height,
-        "txid": (!change.is_expiry()).then(|| change.id.to_string()),
+    let document = KV_WATCH.of(&Changed {
+        event: kind,
+        key: Bytes::of(&change.key),
+        value: item.as_ref().and_then(Item::content),
+        revision: revision.clone(),
+        height,
+        txid: (!change.is_expiry()).then(|| Hash::of(change.id)),
+        expiries_complete_from,
+        may_miss_expiries,
+        sender: sender.map(|sender| names.sender(&sender)),
+        sealing: item.as_ref().map(Item::sealing).unwrap_or_default(),
     });
-    if let Some(sender) = &sender {
-        names.add_sender(&mut document, sender);
-    }
     let item = item.unwrap_or(Item::Stored(Vec::new()));
-    item.mark(&mut document, "value");
     let (key, value) = (change.key, item.bytes().to_vec());
     let by = item.end_of_line(names) + &names.end_of_line(output, sender.as_ref());
     let line =

@@ -1,5 +1,6 @@
 //! `quorate receipt disclose`, and what `receipt verify` says about a disclosure.
 
+use super::documents::{DISCLOSURE_VERIFY, Disclosed};
 use super::{Signed, read, refused};
 use crate::commands::ledger::sealing::{Open, does_not_open};
 use crate::context::Context;
@@ -7,13 +8,14 @@ use crate::escape::{for_terminal, quoted};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::names::word;
-use crate::output::{bytes, time};
-use crate::schema::Document;
+use crate::output::time;
+use crate::schema::{Hash, Time};
+use quorate_api::json::Bytes;
 use quorate_client::sealed::{DisclosureError, SealError};
 use quorate_client::{ErrorCode, public_key_to_text};
 use quorate_proof::sealed::VerifiedDisclosure;
 use quorate_proof::{ProofFile, ProofFileError};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::path::Path;
 
 pub(super) const ASK_AGAIN: &str =
@@ -65,15 +67,21 @@ pub(super) fn print(context: &Context, signed: &Signed<'_>, value: &[u8], proven
     let trust = signed.trust;
     let names = KeyNames::in_genesis(trust, [proven.author, proven.sender]);
     let (name, block) = (&proven.name, &proven.receipt);
-    let mut found = json!({
-        "schema": "quorate.disclosure.verify.v1", "valid": true, "kind": name.kind(), "name": bytes(name.bytes()),
-        "value": bytes(value), "author": public_key_to_text(&proven.author),
-        "author_name": names.get(&proven.author), "commitment": proven.commitment.to_string(),
-        "read": proven.is_read, "txid": block.id.to_string(), "height": block.height.get(),
-        "block_time": time(block.time.0), "signed_by": signed.names, "ledger": trust.ledger().to_string(),
-        "sealed_on": proven.sealed_on.to_string(),
+    let found = DISCLOSURE_VERIFY.of(&Disclosed {
+        kind: name.kind(),
+        name: Bytes::of(name.bytes()),
+        value: Bytes::of(value),
+        author: public_key_to_text(&proven.author),
+        author_name: names.get(&proven.author).map(str::to_owned),
+        commitment: Hash::of(proven.commitment),
+        read: proven.is_read,
+        txid: Hash::of(block.id),
+        height: block.height.get(),
+        block_time: Time::of(block.time.0),
+        sealed_on: Hash::of(proven.sealed_on),
+        sender: names.sender(&proven.sender),
+        valid: signed.valid(),
     });
-    names.add_sender(&mut found, &proven.sender);
     context.output.checks(&found, || {
         let verb = if proven.is_read { "held this value in" } else { "got this value in" };
         let (name, time) = (format!("{} {}", name.kind(), quoted(name.bytes())), time(block.time.0));
@@ -93,27 +101,3 @@ pub(super) fn print(context: &Context, signed: &Signed<'_>, value: &[u8], proven
         format!("{}\n  signed   {signed}", lines.join("\n"))
     });
 }
-
-pub(super) const DOCUMENT: Document = (
-    "disclosure.verify",
-    &[
-        ("valid", "boolean"),
-        ("kind", "string"),
-        ("name", "bytes"),
-        ("value", "bytes"),
-        ("author", "string"),
-        ("author_name", "any"),
-        ("commitment", "hash"),
-        ("read", "boolean"),
-        ("sender", "string"),
-        ("sender_name", "any"),
-    ],
-    &[
-        ("txid", "hash"),
-        ("height", "integer"),
-        ("block_time", "time"),
-        ("signed_by", "strings"),
-        ("ledger", "hash"),
-        ("sealed_on", "hash"),
-    ],
-);

@@ -1,14 +1,15 @@
 //! Finds a file or its SHA-256 in what a proof says is written, for `receipt verify --file`.
 
+use super::documents::FileDocument;
 use crate::bundles;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
-use crate::output::bytes;
+use crate::schema::Hash;
+use quorate_api::json::Bytes;
 use quorate_proof::{Subject, TrustRoot};
 use quorate_types::coord::{Op, Put, Staged};
 use quorate_types::effects::{Effect, EffectKind, Setter};
 use quorate_types::{ErrorCode, Transaction, TransactionResult, coord, governance, operation};
-use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::fs::File;
 use std::io::Read;
@@ -79,7 +80,7 @@ impl Claim {
     pub(super) fn in_state(&self, subject: &Subject<'_>) -> Result<Found> {
         match subject {
             Subject::Key { key, value: Some(value), .. } => self
-                .in_write(None, "state", key, value)
+                .in_write(None, "state", key, self.is_or_holds(value))
                 .ok_or_else(|| self.absent("neither the key nor its value")),
             Subject::Key { .. } => Err(self.refused("it proves that a key is absent")),
             Subject::Lease(..) => Err(self.refused("it is about a lock")),
@@ -96,28 +97,25 @@ impl Claim {
             Op::PutStaged(Staged { key, pieces, .. }) => (key, !pieces.is_empty() && *pieces == self.pieces),
             _ => return None,
         };
-        let part = if is_value { "value" } else { self.is_in(key).then_some("key")? };
-        Some(self.found(Some(at), "put", key, part))
+        self.in_write(Some(at), "put", key, is_value)
     }
 
     fn in_effect(&self, Effect { operation, name, kind, .. }: &Effect) -> Option<Found> {
-        let at = Some(*operation as usize);
-        match kind {
-            EffectKind::Set(Setter::PutIfAbsent, value) => self.in_write(at, "put-if-absent", name, value),
-            EffectKind::Set(Setter::Cas, value) => self.in_write(at, "cas", name, value),
-            EffectKind::Set(_, value) => self.in_write(at, "put", name, value),
-            EffectKind::Appended { entry, .. } => {
-                let part =
-                    if self.is_or_holds(entry) { "entry" } else { self.is_in(name).then_some("topic")? };
-                Some(self.found(at, "append", name, part))
-            }
-            _ => None,
-        }
+        let (kind, value) = match kind {
+            EffectKind::Set(Setter::PutIfAbsent, value) => ("put-if-absent", value),
+            EffectKind::Set(Setter::Cas, value) => ("cas", value),
+            EffectKind::Set(_, value) => ("put", value),
+            EffectKind::Appended { entry, .. } => ("append", entry),
+            _ => return None,
+        };
+        self.in_write(Some(*operation as usize), kind, name, self.is_or_holds(value))
     }
 
-    fn in_write(&self, at: Option<usize>, kind: &'static str, key: &[u8], value: &[u8]) -> Option<Found> {
-        let part = if self.is_or_holds(value) { "value" } else { self.is_in(key).then_some("key")? };
-        Some(self.found(at, kind, key, part))
+    /// Names the written value if `is_value` says that it vouches for the file. Otherwise looks in `name`.
+    fn in_write(&self, at: Option<usize>, kind: &'static str, name: &[u8], is_value: bool) -> Option<Found> {
+        let (of_value, of_name) = if kind == "append" { ("entry", "topic") } else { ("value", "key") };
+        let part = if is_value { of_value } else { self.is_in(name).then_some(of_name)? };
+        Some(self.found(at, kind, name, part))
     }
 
     /// Whether `data` is the file itself, or holds its hash. An empty value often stands beside a hash in its key, and
@@ -155,11 +153,15 @@ impl Claim {
 }
 
 impl Found {
-    pub(super) fn document(&self) -> Value {
-        json!({
-            "sha256": hex::encode(self.hash), "operation": self.operation, "kind": self.kind,
-            "name": bytes(&self.name), "part": self.part,
-        })
+    pub(super) fn document(&self) -> FileDocument {
+        let Self { operation, kind, part, .. } = *self;
+        FileDocument {
+            sha256: Hash::of(hex::encode(self.hash)),
+            operation,
+            kind,
+            name: Bytes::of(&self.name),
+            part,
+        }
     }
 
     fn overwritten(&self) -> String {

@@ -3,19 +3,18 @@
 use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::output::Output;
+use crate::schema::Hash;
 use crate::values;
 use clap::Args;
+use quorate_api::json::Bytes;
 use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Opened, Opener, ReaderKey, SealError};
 use quorate_client::{LedgerId, PublicKey, public_key_to_text};
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::path::PathBuf;
+use utoipa::ToSchema;
 
 /// The wraps of 32 readers, and the padding, need less than the rest.
 const MAX_BOX_BYTES: usize = MAX_VALUE_BYTES + (64 << 10);
-
-/// What [`Item::mark`] adds to a document.
-pub(crate) const SEALED: (&str, &str) = ("sealed?", "{author: string, commitment: hash}");
-pub(crate) const UNOPENED: (&str, &str) = ("unopened?", "string");
 
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
@@ -71,6 +70,24 @@ impl Opening {
     }
 }
 
+/// What `--open` adds to a document.
+#[derive(Default, Serialize, ToSchema)]
+pub(crate) struct Sealing {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) sealed: Option<SealedBy>,
+    /// Why the value does not open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    unopened: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SealedBy {
+    author: String,
+    commitment: Hash,
+}
+
 /// A value or an entry, as a command passes it on.
 pub(crate) enum Item {
     Stored(Vec<u8>),
@@ -96,17 +113,19 @@ impl Item {
         if matches!(self, Self::Unopened(_)) { "unopened" } else { usual }
     }
 
-    /// Completes a `document` whose `field` has the bytes.
-    pub(crate) fn mark(&self, document: &mut Value, field: &str) {
+    /// The bytes for a document. `None` if it does not open.
+    pub(crate) fn content(&self) -> Option<Bytes> {
+        (!matches!(self, Self::Unopened(_))).then(|| Bytes::of(self.bytes()))
+    }
+
+    pub(crate) fn sealing(&self) -> Sealing {
         match self {
-            Self::Stored(_) => {}
+            Self::Stored(_) => Sealing::default(),
             Self::Opened(Opened { author, commitment, .. }) => {
-                document["sealed"] =
-                    json!({ "author": public_key_to_text(author), "commitment": commitment.to_string() });
+                let by = SealedBy { author: public_key_to_text(author), commitment: Hash::of(commitment) };
+                Sealing { sealed: Some(by), unopened: None }
             }
-            Self::Unopened(why) => {
-                (document[field], document["unopened"]) = (Value::Null, json!(why.to_string()))
-            }
+            Self::Unopened(why) => Sealing { sealed: None, unopened: Some(why.to_string()) },
         }
     }
 

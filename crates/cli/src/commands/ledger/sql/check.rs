@@ -5,15 +5,15 @@ use super::{Db, trust};
 use crate::context::Context;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
-use crate::output::{bytes, time};
+use crate::output::time;
 use crate::progress::Steps;
 use crate::runtime::online;
-use crate::schema::Typed;
+use crate::schema::Document;
 use clap::Args;
+use quorate_api::json::Bytes;
 use quorate_sql::{Error, LedgerCopy, Report};
 use quorate_types::{ErrorCode, Header, Seq};
 use serde::Serialize;
-use serde_json::Value;
 use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
@@ -46,16 +46,15 @@ pub(super) struct Checked {
     /// How many topics lack their entries from before the base.
     incomplete_topics: u64,
     /// The first 20 of them.
-    first_incomplete: Vec<Value>,
+    first_incomplete: Vec<Bytes>,
     /// Whether a gateway has proven the same last block.
     compared: bool,
     /// How many blocks the copy lacks, if a quorum has answered.
+    #[schema(required)]
     blocks_behind: Option<u64>,
 }
 
-impl Typed for Checked {
-    const NAME: &'static str = "sql.check";
-}
+pub(crate) const SQL_CHECK: Document<Checked> = Document::new("sql.check");
 
 pub(super) fn run(context: &Context, asked: &Check) -> Result {
     let trust = trust(context)?;
@@ -89,11 +88,11 @@ pub(super) fn run(context: &Context, asked: &Check) -> Result {
         entries: report.entries,
         replayed: asked.replay,
         incomplete_topics: report.incomplete_topics,
-        first_incomplete: report.first_incomplete.iter().map(|topic| bytes(topic)).collect(),
+        first_incomplete: report.first_incomplete.iter().map(|topic| Bytes::of(topic)).collect(),
         compared: compared.is_ok(),
         blocks_behind,
     };
-    context.output.checks(&checked.document(), || text(&checked, &report, compared));
+    context.output.checks(&SQL_CHECK.of(&checked), || text(&checked, &report, compared));
     Ok(())
 }
 

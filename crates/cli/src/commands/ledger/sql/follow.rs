@@ -4,17 +4,17 @@ use super::Db;
 use super::failures::{Stop, is_replaced, may_pass};
 use super::health::Health;
 use super::start::{RETRY_PAUSE, Source};
-use crate::clock::wall_ms;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Steps;
 use crate::runtime;
-use crate::schema::Typed;
+use crate::schema::Document;
 use crate::watch::Outage;
 use clap::Args;
 use quorate_api::server::{self, Limits};
 use quorate_client::Client;
 use quorate_sql::{Follower, LedgerCopy, Location};
+use quorate_system::wall_ms;
 use quorate_types::Seq;
 use serde::Serialize;
 use std::collections::VecDeque;
@@ -55,12 +55,11 @@ pub(super) struct Following {
     db: String,
     height: u64,
     /// Where health and metrics are served.
+    #[schema(required)]
     metrics: Option<String>,
 }
 
-impl Typed for Following {
-    const NAME: &'static str = "sql.follow";
-}
+pub(crate) const SQL_FOLLOW: Document<Following> = Document::new("sql.follow");
 
 struct Service<'a> {
     source: Source<'a>,
@@ -228,7 +227,7 @@ impl Service<'_> {
         drop(facts);
         if !std::mem::replace(&mut self.was_current, true) {
             let (db, metrics) = (self.location.to_string(), self.metrics.map(|address| address.to_string()));
-            let document = Following { db, height: height.get(), metrics }.document();
+            let document = SQL_FOLLOW.of(&Following { db, height: height.get(), metrics });
             self.source.output.event(&document, || format!("current at block {height}"));
         }
     }

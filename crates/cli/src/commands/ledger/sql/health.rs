@@ -1,6 +1,5 @@
 //! What a follower says about itself at `/readyz` and `/metrics`.
 
-use crate::clock::wall_ms;
 use axum::Router;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -10,6 +9,7 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
+use quorate_system::wall_ms;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A follower is ready while its copy has all that the ledger had this long ago.

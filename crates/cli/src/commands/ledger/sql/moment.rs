@@ -1,10 +1,11 @@
 //! Reads the value of `--at`: a block, or a time as people write it.
 
-use crate::clock::{millis, wall_ms};
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use quorate_sql::At;
+use quorate_system::wall_ms;
+use quorate_types::time::millis;
 use quorate_types::{LedgerTime, Seq};
 
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];

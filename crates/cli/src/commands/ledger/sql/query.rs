@@ -6,17 +6,21 @@ use super::start::Source;
 use super::{Db, doubts, parsed};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::output::{List, time};
+use crate::output::time;
+use crate::pages::Listing;
 use crate::progress::Steps;
 use crate::runtime;
+use crate::schema::{ListDocument, Time};
 use clap::Args;
+use quorate_api::json::Bytes;
 use quorate_sql::{At, Cell, Error, LedgerCopy, Location};
 use quorate_types::{ErrorCode, LedgerId, Seq};
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::cell::OnceCell;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
+use utoipa::ToSchema;
 
 /// How long a follower may take for its next commit, unless the user gives `--timeout`. At its start it
 /// reads the whole state.
@@ -40,6 +44,31 @@ pub(crate) struct Query {
     #[arg(long)]
     offline: bool,
 }
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Answered {
+    columns: Vec<String>,
+    height: u64,
+    block_time: Time,
+    /// The block that the view `state` shows.
+    state_height: u64,
+    current: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Row(BTreeMap<String, CellDocument>);
+
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+enum CellDocument {
+    Bytes(Bytes),
+    Int(i64),
+    Number(f64),
+    Bool(bool),
+    Null,
+}
+
+pub(super) const SQL_QUERY: ListDocument<Answered, Row, ()> = ListDocument::new("sql.query", "rows");
 
 pub(super) fn run(context: &Context, asked: &Query) -> Result {
     let output = context.output;
@@ -75,18 +104,21 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
                     _ => format!("state shows {}, after block {shown}", time(at)),
                 });
             }
-            let head = json!({
-                "schema": "quorate.sql.query.v1", "columns": names, "height": head.height.get(),
-                "block_time": time(head.time.0), "state_height": shown.get(), "current": !asked.offline,
-            });
+            let head = Answered {
+                columns: names.clone(),
+                height: head.height.get(),
+                block_time: Time::of(head.time.0),
+                state_height: shown.get(),
+                current: !asked.offline,
+            };
             let headings: &Vec<&str> = headings.get_or_init(|| names.iter().map(String::as_str).collect());
-            List::new(output, head, "rows", headings)
+            Listing::new(output, &SQL_QUERY, &head, headings)
         });
-        let document = |row: &Vec<Cell>| names.iter().cloned().zip(row.iter().map(in_json)).collect();
+        let document = |row: &Vec<Cell>| Row(names.iter().cloned().zip(row.iter().map(in_json)).collect());
         list.page(page.rows, document, |row| row.iter().map(in_text).collect());
     });
     answered.map_err(|error| failure(&location, error))?;
-    list.into_iter().for_each(|list| list.end(&Value::Null));
+    list.into_iter().for_each(|list| list.end(&()));
     Ok(())
 }
 
@@ -122,7 +154,8 @@ fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
 fn reach(source: &Source<'_>, location: &Location, patience: Duration) -> Result<(), Stop> {
     let Source { runtime, client, output } = *source;
     let mut copy = LedgerCopy::writer(location, client.trust().ledger())?;
-    let (asked_ms, wanted) = (crate::clock::wall_ms(), Seq::new(runtime.block_on(client.current_height())?));
+    let (asked_ms, wanted) =
+        (quorate_system::wall_ms(), Seq::new(runtime.block_on(client.current_height())?));
     let mut steps = Steps::new(output);
     let (mut seen, mut since) = (None, Instant::now());
     loop {
@@ -183,10 +216,11 @@ fn in_text(cell: &Cell) -> String {
     }
 }
 
-fn in_json(cell: &Cell) -> Value {
+fn in_json(cell: &Cell) -> CellDocument {
+    let as_text = |text: &String| CellDocument::Bytes(Bytes::Text(text.clone()));
     match cell {
-        Cell::Int(number) => json!(number),
-        Cell::Text(text) => json!(text),
+        Cell::Int(number) => CellDocument::Int(*number),
+        Cell::Text(text) => as_text(text),
         // A number that would lose digits stays text.
         Cell::Number(text) => {
             let digits = |text: &str| {
@@ -195,21 +229,22 @@ fn in_json(cell: &Cell) -> Value {
             };
             let is_exact =
                 |number: &f64| number.is_finite() && digits(&format!("{number:e}")) == digits(text);
-            text.parse().ok().filter(is_exact).map_or_else(|| json!(text), |number| json!(number))
+            text.parse().ok().filter(is_exact).map_or_else(|| as_text(text), CellDocument::Number)
         }
-        Cell::Bytes(bytes) => json!({ "hex": hex::encode(bytes) }),
-        Cell::Bool(truth) => json!(truth),
-        _ => Value::Null,
+        Cell::Bytes(bytes) => CellDocument::Bytes(Bytes::Hex { hex: hex::encode(bytes) }),
+        Cell::Bool(truth) => CellDocument::Bool(*truth),
+        _ => CellDocument::Null,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn json_loses_neither_digits_nor_columns() {
-        let number = |text: &str| in_json(&Cell::Number(text.to_owned()));
+        let number = |text: &str| json!(in_json(&Cell::Number(text.to_owned())));
         assert_eq!(
             [number("2.5000"), number("-0.1"), number("1e21")],
             [json!(2.5), json!(-0.1), json!(1e21)]
@@ -217,6 +252,7 @@ mod tests {
         for text in ["18446744073709551615", "0.33333333333333333333", "NaN", "inf"] {
             assert_eq!(number(text), json!(text));
         }
+        assert!(json!(in_json(&Cell::Null)).is_null());
         assert_eq!(distinct(&["a", "a", "a:2"].map(String::from)), ["a", "a:2", "a:2:2"]);
     }
 }

@@ -1,22 +1,24 @@
 //! `quorate topic read`: lists the entries of a topic, with or without a proof.
 
+use super::documents::{ReadEntry, ReadHead, TOPIC_READ};
 use crate::commands::ledger::sealing::{Item, Opening};
 use crate::context::Context;
 use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::output::{Format, List, Output, bytes};
-use crate::pages::{Pages, end, source};
+use crate::output::{Format, Output};
+use crate::pages::{Listing, Next, Pages, Source, Tail, source, tail};
+use crate::schema::Unproven;
+use quorate_api::json::Bytes;
 use quorate_client::sealed::Name;
 use quorate_client::v1::read_local_request::{Query, TopicRead};
 use quorate_client::{Client, ClientError, ErrorCode, Guarantee, ListHeights, Pager, PublicKey, v1};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-const SCHEMA: &str = "quorate.topic.read.v1";
 static COLUMNS: [&str; 4] = ["INDEX", "BLOCK", "ENTRY", "BY"];
 static OPENED_COLUMNS: [&str; 5] = ["INDEX", "BLOCK", "ENTRY", "SEAL", "BY"];
 /// The fields of an entry that only its receipt or block can prove.
-const AUTHOR_FIELDS: [&str; 4] = ["txid", "height", "sender", "sender_name"];
+const AUTHOR_FIELDS: Unproven = &["txid", "height", "sender", "sender_name"];
 
 /// What the user has asked for.
 pub(super) struct Read<'c> {
@@ -34,7 +36,7 @@ pub(super) struct Read<'c> {
 /// What the command has printed so far.
 struct Printed {
     /// `None` if the output is raw.
-    list: Option<List<'static>>,
+    list: Option<Listing<'static, ReadEntry, Tail>>,
     names: Option<KeyNames>,
     /// The index after the last entry.
     next: u64,
@@ -52,7 +54,7 @@ impl Read<'_> {
         let pager = self.client.pager().await;
         let mut pages =
             Pages::begin(pager, self.limit, page, ask, |answer| &mut answer.topic_entries).await?;
-        let mut printed = self.begin(source(self.context, SCHEMA, &pages.endpoint, &pages.pager));
+        let mut printed = self.begin(source(self.context, &pages.endpoint, &pages.pager));
         while let Some(entries) = pages.next().await? {
             self.print(&mut printed, &entries, false).await;
         }
@@ -69,9 +71,7 @@ impl Read<'_> {
         self.context.output.note(format!("proven: the topic as of block {height}"));
         let mut must_warn = !self.raw;
         let consistency = if is_current { "current" } else { "proven" };
-        let mut printed = self.begin(
-            json!({ "schema": SCHEMA, "height": height, "consistency": consistency, "current": is_current }),
-        );
+        let mut printed = self.begin(Source { height, consistency, current: is_current, unproven: None });
         let end = self.limit.map_or(u64::MAX, |limit| self.from.saturating_add(limit.into()));
         while printed.next < end
             && let Some(entries) = pages.next().await.map_err(|error| self.incomplete(error))?
@@ -119,13 +119,13 @@ impl Read<'_> {
         }
     }
 
-    fn begin(&self, mut head: Value) -> Printed {
+    fn begin(&self, source: Source) -> Printed {
         let output = self.context.output;
-        head["topic"] = bytes(&self.topic);
+        let head = ReadHead { topic: Bytes::of(&self.topic), source };
         let names = output.shows_names().then(KeyNames::default);
         let columns = if self.opening.0.is_some() { &OPENED_COLUMNS[..] } else { &COLUMNS };
         let columns = &columns[..columns.len() - usize::from(names.is_none())];
-        let list = (!self.raw).then(|| List::new(output, head, "entries", columns));
+        let list = (!self.raw).then(|| Listing::new(output, &TOPIC_READ, &head, columns));
         Printed { list, names, next: self.from }
     }
 
@@ -158,7 +158,11 @@ impl Read<'_> {
     }
 
     fn end(&self, Printed { list, next, .. }: Printed, heights: ListHeights, more: bool) {
-        end(self.context, (list, heights), "--from-index", more.then(|| (json!(next), next.to_string())));
+        let rest = more.then(|| (Next::From(next), next.to_string()));
+        let tail = tail(self.context, heights, "--from-index", rest);
+        if let Some(list) = list {
+            list.end(&tail);
+        }
         if next == self.from && !more {
             let topic = quoted(&self.topic);
             self.context.output.note(format!("the topic {topic} has no entries from index {next} on"));
@@ -177,19 +181,16 @@ fn entry_document(
     item: &Item,
     names: Option<&KeyNames>,
     lacks_author: bool,
-) -> Value {
-    let mut document = json!({
-        "index": entry.index, "entry": bytes(item.bytes()), "txid": hex::encode(&entry.txid),
-        "height": entry.height,
-    });
-    if let Some((names, sender)) = names.zip(sender(entry)) {
-        names.add_sender(&mut document, &sender);
+) -> ReadEntry {
+    ReadEntry {
+        index: entry.index,
+        entry: item.content(),
+        txid: hex::encode(&entry.txid),
+        height: entry.height,
+        sealing: item.sealing(),
+        sender: names.zip(sender(entry)).map(|(names, sender)| names.sender(&sender)),
+        unproven: lacks_author.then_some(AUTHOR_FIELDS),
     }
-    item.mark(&mut document, "entry");
-    if lacks_author {
-        document["unproven"] = json!(AUTHOR_FIELDS);
-    }
-    document
 }
 
 fn entry_row(

@@ -6,15 +6,16 @@ use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::governance::council::{Council, proposed_already};
-use crate::governance::words;
+use crate::governance::progress::{ACCESS_CHANGE, AccessChanged, AddedClients, More};
+use crate::governance::{Stage, words};
 use crate::key_names::KeyNames;
 use crate::lookalikes::look;
 use crate::names::word;
+use crate::schema::Hash;
 use quorate_client::{Access, ClientKey, KeyRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::roles::LedgerChange;
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, Refusal, TransactionId, rules};
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An upper bound on the size of a transaction in bytes, excluding its list of changes.
@@ -66,11 +67,15 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
     let (new, total) = (&sorted.new, list.clients.len());
     taken_names::warn_of_shared(context, new, council.operators.iter().map(|operator| &operator.name));
     let skipped = total - new.len();
-    let names = |clients: &[&NamedKey]| clients.iter().map(|client| client.name.clone()).collect::<Value>();
-    let mut more = json!({
-        "clients": new.len(), "skipped": skipped, "frozen": names(&sorted.frozen),
-        "replaced": names(&sorted.replaced), "skipped_lines": list.skipped_lines(),
-    });
+    let names = |clients: &[&NamedKey]| clients.iter().map(|client| client.name.clone()).collect();
+    let mut added = AddedClients {
+        clients: new.len(),
+        skipped,
+        frozen: names(&sorted.frozen),
+        replaced: names(&sorted.replaced),
+        skipped_lines: list.skipped_lines(),
+        proposals: Vec::new(),
+    };
     if list.is_from_file() {
         for (clients, why) in [
             (&sorted.replaced, "are registered under a newer key"),
@@ -83,7 +88,7 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
         }
     }
     if new.is_empty() {
-        return nothing_to_do(context, &council, &sorted, total, more);
+        return nothing_to_do(context, &council, &sorted, total, added);
     }
     let chunks = chunks(new, council.client.max_transaction_bytes());
     let (mut last, mut proposals) = (None, Vec::new());
@@ -101,10 +106,10 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
     let text = if proposals.len() == 1 {
         words::changes(&additions(new), &KeyNames::default(), &[])
     } else {
-        more["proposals"] = proposals.iter().map(TransactionId::to_string).collect();
+        added.proposals = proposals.iter().map(Hash::of).collect();
         format!("{} clients may write", new.len())
     };
-    council.report(&proposals, &done, &text, more).await
+    council.report(&proposals, &done, &text, More::Clients(added)).await
 }
 
 fn additions(clients: &[NamedKey]) -> Vec<LedgerChange> {
@@ -170,13 +175,13 @@ fn sort<'l>(list: &'l List, known: &BTreeMap<PublicKey, Known>) -> Result<Sorted
     Ok(sorted)
 }
 
-/// Says why none of the `total` clients needs adding. `document` has the counts.
+/// Says why none of the `total` clients needs adding. `added` has the counts.
 fn nothing_to_do(
     context: &Context,
     council: &Council,
     sorted: &Sorted<'_>,
     total: usize,
-    mut document: Value,
+    added: AddedClients,
 ) -> Result {
     if let Some(id) = sorted.waiting {
         let what = if total == 1 {
@@ -207,17 +212,9 @@ fn nothing_to_do(
         }
     };
     let height = council.settings.height;
-    for (field, value) in [
-        ("schema", json!("quorate.access.change.v1")),
-        ("proposal", Value::Null),
-        ("height", json!(height)),
-        ("approvals", Value::Null),
-        ("approvals_needed", json!(council.settings.approvals)),
-        ("effective_from", json!(height + 1)),
-        ("change", json!(text)),
-    ] {
-        document[field] = value;
-    }
+    let progress = Stage::From(height + 1).progress(&text, height, council.settings.approvals);
+    let document =
+        ACCESS_CHANGE.of(&AccessChanged { proposal: None, progress, more: Some(More::Clients(added)) });
     context.output.data(&document, || text);
     Ok(())
 }

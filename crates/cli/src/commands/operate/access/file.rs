@@ -8,6 +8,7 @@ mod records;
 
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
+use crate::governance::progress::SkippedLine;
 use crate::names::word;
 use crate::text_files;
 use headings::{Headings, find_by_order};
@@ -15,7 +16,6 @@ use quorate_crypto::public_key_from_text;
 use quorate_types::text_file::{self, TextFileError, is_control};
 use quorate_types::{NamedKey, PublicKey, limits};
 use records::{KEY_BEGINS, Record, SEPARATORS, comment, key_in, may_be_comment, mentions_key, unpadded};
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -89,8 +89,8 @@ impl List {
     }
 
     /// Everything that was skipped, for a JSON document.
-    pub(super) fn skipped_lines(&self) -> Value {
-        self.skipped.iter().map(|(line, why)| json!({ "line": line, "why": why.text() })).collect()
+    pub(super) fn skipped_lines(&self) -> Vec<SkippedLine> {
+        self.skipped.iter().map(|&(line, why)| SkippedLine { line, why: why.text() }).collect()
     }
 }
 

@@ -1,8 +1,11 @@
 //! Shows clients, operators and settings.
 
+use super::documents::{
+    CLIENT_LIST, CLIENT_SHOW, ClientEntry, ClientList, ClientShown, OPERATOR_LIST, OperatorEntry,
+    OperatorList,
+};
 use super::keys;
-use crate::clock::wall_ms;
-use crate::commands::operate::role;
+use crate::commands::operate::role::show::{ClientRoles, of_client};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::has_roles;
@@ -10,18 +13,18 @@ use crate::governance::documents::{COMPLETENESS, ProposalEntry};
 use crate::governance::proposal::{Matter, Proposal, pending};
 use crate::governance::roles::steps;
 use crate::governance::voters::Voters;
-use crate::governance::{rights_document, rights_text_with, words};
+use crate::governance::{Rights, rights_text_with, words};
 use crate::key_names::KeyNames;
 use crate::lookalikes::look;
 use crate::names::word;
-use crate::output::time;
 use crate::safe_files;
-use crate::schema::ALL_UNPROVEN;
+use crate::schema::{ALL_UNPROVEN, Time};
 use quorate_client::governance::Seating;
 use quorate_client::{AccessSettings, ClientKey, OperatorKey};
 use quorate_crypto::public_key_to_text;
+use quorate_system::wall_ms;
 use quorate_types::{ErrorCode, LedgerTime, RegistryMode, raise};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -39,19 +42,26 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
     let now = LedgerTime(wall_ms());
     let entry = |client: &ClientKey| {
         let record = client.record.as_ref();
-        json!({
-            "name": client.name, "key": public_key_to_text(&client.key),
-            "state": words::of_client(client, now).state, "changed": record.map(|record| record.changed.get()),
-            "ends": record.and_then(|record| record.ends).map(|ends| time(ends.0)),
-        })
+        ClientEntry {
+            name: client.name.clone(),
+            key: public_key_to_text(&client.key),
+            state: words::of_client(client, now).state,
+            changed: record.map(|record| record.changed.get()),
+            ends: record.and_then(|record| record.ends).map(|ends| Time::of(ends.0)),
+        }
     };
     // A ledger can have very many clients. To save memory, build either the JSON document or the
     // table rows, never both.
     let (mut document, mut rows) = (Value::Null, Vec::new());
     if context.output.is_json() {
-        document = json!({
-            "schema": "quorate.client.list.v1", "height": settings.height, "unproven": unproven,
-            "registry": settings.registry.name(), "clients": clients.iter().map(entry).collect::<Vec<_>>(),
+        document = CLIENT_LIST.of(&ClientList {
+            height: settings.height,
+            registry: settings.registry.name(),
+            clients: clients.iter().map(entry).collect(),
+            snapshot: heights.is_snapshot(),
+            first_height: heights.first,
+            last_height: heights.last,
+            unproven,
         });
     } else {
         let row = |client: &ClientKey| {
@@ -59,7 +69,7 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
         };
         rows = clients.iter().map(row).collect();
     }
-    crate::pages::tell_heights(context, &mut document, heights);
+    crate::pages::note_heights(context, heights);
     context.output.table(&document, "clients", &["NAME", "KEY", "STATE"], &rows);
     if settings.registry == RegistryMode::Open && !former {
         context.output.note("the ledger is open: keys that are not in this list may write too");
@@ -86,13 +96,17 @@ pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>
     if let Some(path) = receipt {
         safe_files::write(path, proof.to_json()).map_err(|error| Failure::io(path, &error))?;
     }
-    let mut document = rights_document("quorate.client.show.v1", &rights);
-    document["signers"] = signers.iter().map(|signer| signer.get()).collect();
     let access = client.access().since(rights.height.get());
-    let mut roles = None;
-    if has_roles(access.rules_version(raise::LEDGER).await?) {
-        roles = role::show::of_client(&access.client_rights(key).await?, &mut document);
-    }
+    let held = match has_roles(access.rules_version(raise::LEDGER).await?) {
+        true => Some(access.client_rights(key).await?),
+        false => None,
+    };
+    let document = CLIENT_SHOW.of(&ClientShown {
+        rights: Rights::of(&rights),
+        signers: signers.iter().map(|signer| signer.get()).collect(),
+        roles: held.as_ref().map(ClientRoles::of),
+    });
+    let roles = held.as_ref().and_then(of_client);
     let first = rights.record.as_ref().map(|record| record.first).filter(|first| *first != rights.key);
     let first =
         first.map(|first| format!("\n  first key, which contracts see: {}", public_key_to_text(&first)));
@@ -127,27 +141,30 @@ pub(super) async fn operators(context: &Context) -> Result {
         voters = voters.with_approvers(access, &proposals).await?;
     }
     let timeouts = settings.view_timeouts;
-    let document = json!({
-        "schema": "quorate.operator.list.v1", "height": settings.height,
-        "approvals_needed": settings.approvals, "registry": settings.registry.name(),
-        "view_timeout_ms": timeouts.first_ms, "view_timeout_max_ms": timeouts.longest_ms,
-        "operators": voters.operators.iter().map(|one| operator_document(one, &voters.names)).collect::<Vec<_>>(),
-        "proposals": own.iter().map(|one| proposal_document(one, &voters)).collect::<Vec<_>>(),
-        "other_proposals": others.iter().map(|one| voters.describe(one)).collect::<Vec<_>>(),
-        "unproven": if proven.is_some() { COMPLETENESS } else { ALL_UNPROVEN },
+    let document = OPERATOR_LIST.of(&OperatorList {
+        height: settings.height,
+        approvals_needed: settings.approvals,
+        registry: settings.registry.name(),
+        view_timeout_ms: timeouts.first_ms,
+        view_timeout_max_ms: timeouts.longest_ms,
+        operators: voters.operators.iter().map(|one| operator_document(one, &voters.names)).collect(),
+        proposals: own.iter().map(|one| proposal_document(one, &voters)).collect(),
+        other_proposals: others.iter().map(|one| voters.describe(one)).collect(),
+        unproven: if proven.is_some() { COMPLETENESS } else { ALL_UNPROVEN },
     });
     let members = known.as_ref().map(|known| Seating::new(&client, known.newest()));
     context.output.data(&document, || text(&settings, &voters, &proposals, members));
     Ok(())
 }
 
-fn operator_document(operator: &OperatorKey, names: &KeyNames) -> Value {
+fn operator_document(operator: &OperatorKey, names: &KeyNames) -> OperatorEntry {
     let is_spare = operator.person != operator.key;
-    json!({
-        "name": operator.name, "key": public_key_to_text(&operator.key),
-        "person": public_key_to_text(&operator.person),
-        "spare_of": is_spare.then(|| names.get(&operator.person)),
-    })
+    OperatorEntry {
+        name: operator.name.clone(),
+        key: public_key_to_text(&operator.key),
+        person: public_key_to_text(&operator.person),
+        spare_of: names.get(&operator.person).filter(|_| is_spare).map(str::to_owned),
+    }
 }
 
 fn proposal_document(proposal: &Proposal, voters: &Voters) -> ProposalEntry {

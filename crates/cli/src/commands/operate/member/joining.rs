@@ -1,6 +1,7 @@
 //! How a node becomes a member. Its organisation signs a request, and an operator proposes that
 //! request from any machine. If one person holds all keys, `member add --dir` does both steps.
 
+use super::documents::{MEMBER_REQUEST, Requested};
 use super::request;
 use super::{addresses, bad_address, client, pair, propose, ready, store};
 use crate::context::Context;
@@ -19,7 +20,6 @@ use quorate_custody::SigningKey;
 use quorate_node::{FileConfig, Keys};
 use quorate_types::genesis::address::{api_fault, peer_fault};
 use quorate_types::{Change, ErrorCode, Joiner, LedgerId, Refusal, rules};
-use serde_json::json;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -136,8 +136,11 @@ pub(super) fn print_request(
 ) -> Result {
     let text = signer.signing(|signer| Request::write(ledger, joiner, signer))?;
     let vote = public_key_to_text(&joiner.vote);
-    let document =
-        json!({ "schema": "quorate.member.request.v1", "request": text, "name": joiner.name, "vote": vote });
+    let document = MEMBER_REQUEST.of(&Requested {
+        request: text.clone(),
+        name: joiner.name.clone(),
+        vote: vote.clone(),
+    });
     context.output.data(&document, || text.clone());
     context.output.note(format!(
         "next: keep the node running, and send this request to an operator. Tell each operator the vote key \

@@ -1,5 +1,6 @@
 //! `quorate member list`: shows the members and the proposed changes.
 
+use super::documents::{MEMBER_LIST, MemberList};
 use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::documents::ProposalEntry;
@@ -9,11 +10,11 @@ use crate::governance::voters::Voters;
 use crate::governance::{seats, wait};
 use crate::key_names::KeyNames;
 use crate::names::{word, words};
+use crate::schema::Hash;
 use quorate_client::governance::{Seating, with_addresses};
 use quorate_client::{Client, Evidence, Membership};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{Pending, Seat, TransactionId};
-use serde_json::{Value, json};
 
 pub(super) async fn run(context: &Context) -> Result {
     let client = context.client(None).await?;
@@ -45,14 +46,18 @@ pub(super) async fn run(context: &Context) -> Result {
         ..voters.describe(proposal)
     };
     let arithmetic = Seating::new(&client, &known.set).arithmetic();
-    let document = json!({
-        "schema": "quorate.member.list.v1", "epoch": known.epoch, "height": known.height.get(),
-        "faults": known.set.faults, "arithmetic": arithmetic, "approvals_needed": known.approvals,
-        "members": known.set.seats.iter().map(seats::document).collect::<Vec<_>>(),
-        "epoch_ends_after": known.next.as_ref().map(|next| next.after.get()),
-        "proposals": known.proposals.iter().zip(&proposals).map(entry).collect::<Vec<_>>(),
-        "other_proposals": others.iter().map(TransactionId::to_string).collect::<Value>(), "evidence": evidence,
-        "unproven": known.unproven(),
+    let document = MEMBER_LIST.of(&MemberList {
+        epoch: known.epoch,
+        height: known.height.get(),
+        faults: known.set.faults,
+        arithmetic: arithmetic.clone(),
+        approvals_needed: known.approvals,
+        members: known.set.seats.iter().map(seats::document).collect(),
+        epoch_ends_after: known.next.as_ref().map(|next| next.after.get()),
+        evidence,
+        proposals: known.proposals.iter().zip(&proposals).map(entry).collect(),
+        other_proposals: others.iter().map(Hash::of).collect(),
+        unproven: known.unproven(),
     });
     context.output.data(&document, || {
         let mut lines = members(&known, &arithmetic);

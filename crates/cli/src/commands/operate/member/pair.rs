@@ -1,5 +1,6 @@
 //! `member promote`, and the checks that keep a pair from losing its primary (P1, P6).
 
+use super::documents::{MEMBER_PROMOTE, Promoted};
 use super::{addresses, client, own_seat, propose, store};
 use crate::context::Context;
 use crate::diagnosis::pair::{Pair, State, reopen_command};
@@ -12,7 +13,6 @@ use quorate_client::{Client, v1};
 use quorate_crypto::Signer;
 use quorate_node::{FileConfig, Keys};
 use quorate_types::{Change, ErrorCode};
-use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// The pause between two looks at a standby that catches up.
@@ -41,7 +41,7 @@ pub(super) async fn promote(context: &Context, config: &FileConfig) -> Result {
     if Seating::new(&client, newest).is_primary(name) {
         wait::for_takeover(context, &client, newest.after.get(), name).await?;
         let epoch = client.trust().members().epoch().get();
-        let document = json!({ "schema": "quorate.member.promote.v1", "primary": name, "epoch": epoch });
+        let document = MEMBER_PROMOTE.of(&Promoted { primary: name.clone(), epoch });
         context.output.data(&document, || format!("{} is the primary (epoch {epoch})", word(name)));
         return Ok(());
     }

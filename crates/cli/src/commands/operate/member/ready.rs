@@ -1,5 +1,6 @@
 //! Finds the READY of the node on this machine (G3), and writes and reads one as text.
 
+use super::documents::{MEMBER_READY, Readiness};
 use super::store;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -9,7 +10,6 @@ use quorate_client::{Client, ErrorCode, Reason};
 use quorate_node::FileConfig;
 use quorate_storage::directory::has_running_node;
 use quorate_types::{Governance, Ready};
-use serde_json::json;
 use std::time::{Duration, Instant};
 
 /// The pause before a node is asked again.
@@ -84,8 +84,7 @@ pub(crate) async fn why_waiting(context: &Context, config: &FileConfig) -> Failu
 pub(super) async fn print(context: &Context, config: &FileConfig) -> Result {
     let (ready, _) = of_local_node(context, config).await?;
     let text = to_text(&ready);
-    let document =
-        json!({ "schema": "quorate.member.ready.v1", "ready": text, "height": ready.height.get() });
+    let document = MEMBER_READY.of(&Readiness { ready: text.clone(), height: ready.height.get() });
     context.output.data(&document, || text.clone());
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The second step of `quorate node recover`, in which the members admit a new data directory (L2).
 
 use super::{client, own_seat, pair, store};
+use crate::commands::operate::node::{NODE_RECOVER, Recovery};
 use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::{submit_call, wait};
@@ -9,7 +10,6 @@ use quorate_client::Membership;
 use quorate_client::governance::{Node, Seating};
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::{ErrorCode, MemberSet, Refusal};
-use serde_json::json;
 
 /// Asks the members to admit the new data directory of a member that lost its disk (L2). The node
 /// must be running on the new directory and following the ledger.
@@ -25,8 +25,10 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
     }
     let own = own_seat(config, &known)?;
     if own.member.store == Some(store) {
-        let document = json!({
-            "schema": "quorate.node.recover.v1", "step": "named", "store": store.to_string(), "epoch": known.epoch,
+        let document = NODE_RECOVER.of(&Recovery::Admitted {
+            step: "named",
+            store: store.to_string(),
+            epoch: known.epoch,
         });
         context.output.data(&document, || {
             format!("the members have admitted this data directory (epoch {})", known.epoch)
@@ -39,9 +41,11 @@ pub(crate) async fn recover(context: &Context, config: &FileConfig) -> Result {
             true => wait::for_epoch(context, &client, height).await?,
             false => client.access().effective_from(after, height),
         };
-        let document = json!({
-            "schema": "quorate.node.recover.v1", "step": "named", "store": store.to_string(),
-            "height": height, "effective_from": from,
+        let document = NODE_RECOVER.of(&Recovery::Scheduled {
+            step: "named",
+            store: store.to_string(),
+            height,
+            effective_from: from,
         });
         context.output.data(&document, || {
             format!("{} votes with this data directory from block {from} on", word(&own.member.name))

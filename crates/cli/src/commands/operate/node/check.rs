@@ -6,6 +6,7 @@ use crate::failure::{Failure, Result};
 use crate::ledger_files::LedgerFiles;
 use crate::names::word;
 use crate::output::time;
+use crate::schema::Document;
 use quorate_custody::SigningKey;
 use quorate_node::check::{
     check_certificates, check_log_level, check_signer, slowest_signature, unknown_peer,
@@ -15,8 +16,25 @@ use quorate_proof::TrustRoot;
 use quorate_storage::DataDirectory;
 use quorate_storage::directory::{has_running_node, has_unfinished_opening, has_unfinished_restore};
 use quorate_types::ErrorCode;
-use serde_json::{Value, json};
+use serde::Serialize;
 use std::net::{TcpListener, UdpSocket};
+use utoipa::ToSchema;
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Checked {
+    valid: bool,
+    checks: Vec<Check>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Check {
+    check: &'static str,
+    /// One of: pass, warn, fail, skip.
+    result: String,
+    text: String,
+}
+
+pub(super) const NODE_CHECK: Document<Checked> = Document::new("node.check");
 
 /// The results so far: each with `PASS`, `WARN`, `FAIL` or `SKIP`, its subject and its text.
 #[derive(Default)]
@@ -62,10 +80,14 @@ pub(super) fn run(context: &Context, config: &FileConfig) -> Result {
     };
     certificates(&mut checks, config, api.as_deref());
     ports(&mut checks, config);
-    let entry = |(result, check, text): &(&str, &str, String)| json!({ "check": check, "result": result.to_lowercase(), "text": text });
-    let document = json!({
-        "schema": "quorate.node.check.v1", "valid": checks.first_failure.is_none(),
-        "checks": checks.lines.iter().map(entry).collect::<Vec<Value>>(),
+    let entry = |(result, check, text): &(&str, &'static str, String)| Check {
+        check,
+        result: result.to_lowercase(),
+        text: text.clone(),
+    };
+    let document = NODE_CHECK.of(&Checked {
+        valid: checks.first_failure.is_none(),
+        checks: checks.lines.iter().map(entry).collect(),
     });
     let line = |(result, check, text): &(&str, &str, String)| format!("{result}  {check:<14}  {text}");
     context.output.checks(&document, || checks.lines.iter().map(line).collect::<Vec<_>>().join("\n"));
@@ -174,7 +196,7 @@ fn certificates(checks: &mut Checks, config: &FileConfig, api: Option<&str>) {
         let has = if found.is_some() { "accepts only TLS" } else { "has no TLS" };
         format!("the ledger tells clients {api}, but the client API {has}")
     });
-    let now_ms = crate::clock::wall_ms();
+    let now_ms = quorate_system::wall_ms();
     let expires_ms = found.as_ref().and_then(|certificate| certificate.expires_ms);
     let result = match expires_ms {
         Some(expires_ms) if expires_ms <= now_ms => Err(Failure::new(ErrorCode::BadConfig)

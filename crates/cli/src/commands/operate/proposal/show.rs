@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::details::{self, Detail};
 use crate::governance::documents::{
-    COMPLETENESS, ChangeDocument, ProposalEntry, ProposalList, ProposalShown,
+    COMPLETENESS, ChangeDocument, PROPOSAL_LIST, PROPOSAL_SHOW, ProposalEntry, ProposalList, ProposalShown,
 };
 use crate::governance::fate::{self, Ended, Fate};
 use crate::governance::proposal::{Matter, Prefix, Proposal, look, pending};
@@ -13,7 +13,6 @@ use crate::governance::voters::Voters;
 use crate::governance::words::is_abbreviated;
 use crate::governance::{as_operator, wait};
 use crate::output::time;
-use crate::schema::Typed;
 use quorate_client::governance::Raises;
 use quorate_client::{Client, Membership};
 use quorate_types::{PublicKey, TransactionId};
@@ -37,9 +36,12 @@ pub(super) async fn list(context: &Context) -> Result {
     let entry =
         |one| ProposalEntry { needs_your_approval: Some(needs(own, one, &voters)), ..voters.describe(one) };
     let entries = proposals.iter().map(entry).collect();
-    let document =
-        ProposalList { height, approvals_needed: voters.need, proposals: entries, unproven: COMPLETENESS }
-            .document();
+    let document = PROPOSAL_LIST.of(&ProposalList {
+        height,
+        approvals_needed: voters.need,
+        proposals: entries,
+        unproven: COMPLETENESS,
+    });
     let row = |one: &Proposal| {
         let yours = match needs(own, one, &voters) {
             Some(true) => "needs your approval",
@@ -178,7 +180,7 @@ impl Shown {
             effective_from: self.effective_from,
             unproven: COMPLETENESS,
         };
-        shown.document()
+        PROPOSAL_SHOW.of(&shown)
     }
 
     fn text(&self) -> String {

@@ -1,22 +1,27 @@
 //! Says where the old ledger ends, whether anything is lost (O3), and what its users must know.
 
 use super::choices::Options;
-use crate::clock::wall_ms;
+use super::documents::{
+    CertifiedBlocks, IncompleteTopic, LaterTransaction, NewMember, NewOperator, Reopening,
+};
 use crate::commands::operate::genesis::{all_warnings, pair_line};
 use crate::context::Context;
 use crate::diagnosis::clocks::span;
 use crate::escape::{cell, shown};
 use crate::failure::{Failure, Result};
 use crate::names::word;
-use crate::outcome::{fail_text, void_text};
-use crate::output::{bytes, time};
+use crate::outcome::void_text;
+use crate::output::time;
 use crate::reopen::{Ending, Point, Rivals, Successor, Watcher, undone};
+use crate::schema::{Hash, Time};
+use quorate_api::json::{Bytes, fail_text};
 use quorate_crypto::{public_key_to_text, transaction_id};
 use quorate_ledger::reopen::INEXACT_TOKENS_FROM;
 use quorate_storage::opening::IncompleteTopics;
 use quorate_storage::reopen::{Certified, Doubt, Loss};
+use quorate_system::wall_ms;
 use quorate_types::{ErrorCode, Seq, TransactionId, TransactionResult};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 /// What the users of a ledger must know if blocks may be lost.
 const AFTER_LOSS: [&str; 5] = [
@@ -293,49 +298,58 @@ impl<'a> Report<'a> {
         lines.join("\n")
     }
 
-    pub(super) fn document(&self) -> Value {
+    pub(super) fn document(&self) -> Reopening {
         let (end, opening) = (Point::of(&self.ending.end.header), Point::of(&self.successor.header));
         let genesis = self.successor.trust.genesis();
-        let certified = self.ending.end.certified.as_ref().map(|certified| {
-            json!({
-                "height": certified.height.get(), "source": certified.source.display().to_string(),
-                "first_height": certified.first.get(), "since": time(certified.since.0),
-            })
+        let certified = self.ending.end.certified.as_ref().map(|certified| CertifiedBlocks {
+            height: certified.height.get(),
+            source: certified.source.display().to_string(),
+            first_height: certified.first.get(),
+            since: Time::of(certified.since.0),
         });
-        let later = self.later().map(|(height, index, id, outcome, reason)| {
-            json!({ "height": height.get(), "index": index, "txid": id.to_string(), "outcome": outcome, "reason": reason })
+        let later = self.later().map(|(height, index, id, outcome, reason)| LaterTransaction {
+            height: height.get(),
+            index,
+            txid: Hash::of(id),
+            outcome,
+            reason,
         });
-        let topics = self.topics.listed.iter();
-        let topics = topics
-            .map(|topic| json!({ "topic": bytes(&topic.topic), "length": topic.length, "held": topic.held }));
-        let members = genesis.members.iter().map(|member| {
-            json!({ "name": member.name, "vote": public_key_to_text(&member.vote), "peer": member.peer, "api": member.api })
+        let topics = self.topics.listed.iter().map(|topic| IncompleteTopic {
+            topic: Bytes::of(&topic.topic),
+            length: topic.length,
+            held: topic.held,
+        });
+        let members = genesis.members.iter().map(|member| NewMember {
+            name: member.name.clone(),
+            vote: public_key_to_text(&member.vote),
+            peer: member.peer.clone(),
+            api: member.api.clone(),
         });
         let operators = genesis.operators.iter();
-        let operators =
-            operators.map(|named| json!({ "name": named.name, "key": public_key_to_text(&named.key) }));
-        json!({
-            "old_ledger": end.ledger.to_string(),
-            "end_height": end.height.get(),
-            "end_time": time(end.time.0),
-            "end_header": end.header.to_string(),
-            "certified": certified,
-            "later": later.collect::<Vec<_>>(),
-            "lossless": !self.is_clone() && !self.may_lose(),
-            "losses": self.losses(),
-            "undone": self.undone,
-            "counted": if self.is_clone() { &[][..] } else { &self.ending.end.counted[..] },
-            "incomplete_topics": topics.collect::<Vec<_>>(),
-            "name": genesis.name,
-            "ledger": opening.ledger.to_string(),
-            "clone": self.is_clone(),
-            "created": time(opening.time.0),
-            "opening_height": opening.height.get(),
-            "opening_header": opening.header.to_string(),
-            "state_root": opening.state_root.to_string(),
-            "members": members.collect::<Vec<_>>(),
-            "operators": operators.collect::<Vec<_>>(),
-            "warnings": self.warnings(),
-        })
+        let operators = operators
+            .map(|named| NewOperator { name: named.name.clone(), key: public_key_to_text(&named.key) });
+        Reopening {
+            old_ledger: Hash::of(end.ledger),
+            end_height: end.height.get(),
+            end_time: Time::of(end.time.0),
+            end_header: Hash::of(end.header),
+            certified,
+            later: later.collect(),
+            lossless: !self.is_clone() && !self.may_lose(),
+            losses: self.losses(),
+            undone: self.undone.clone(),
+            counted: if self.is_clone() { Vec::new() } else { self.ending.end.counted.clone() },
+            incomplete_topics: topics.collect(),
+            name: genesis.name.clone(),
+            ledger: Hash::of(opening.ledger),
+            clone: self.is_clone(),
+            created: Time::of(opening.time.0),
+            opening_height: opening.height.get(),
+            opening_header: Hash::of(opening.header),
+            state_root: Hash::of(opening.state_root),
+            members: members.collect(),
+            operators: operators.collect(),
+            warnings: self.warnings(),
+        }
     }
 }

@@ -4,6 +4,7 @@
 //! directory, a repeated command goes on with it.
 
 use super::choices::Options;
+use super::documents::{Created, Opened};
 use super::new_nodes::{self, GENESIS};
 use super::places::CONFIG;
 use super::report::Report;
@@ -24,7 +25,6 @@ use quorate_custody::SigningKey;
 use quorate_node::{FileConfig, NodeError};
 use quorate_proof::genesis_file;
 use quorate_types::{ErrorCode, GenesisMember};
-use serde_json::{Value, json};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -46,8 +46,7 @@ pub(crate) struct Whole<'a> {
 }
 
 impl Whole<'_> {
-    /// Returns the JSON document of the result, without a schema.
-    pub(crate) fn run(&self, context: &Context) -> Result<Value> {
+    pub(crate) fn run(&self, context: &Context) -> Result<Created> {
         let (choices, old) = (self.options.choices()?, Old::find(context, self.sources)?);
         let asked = self.members.iter().map(|text| members::from_name(text, &old, &choices));
         let asked = asked.collect::<Result<Vec<_>>>()?;
@@ -97,7 +96,7 @@ impl Whole<'_> {
         old: &Old,
         choices: &Choices,
         asked: Vec<GenesisMember>,
-    ) -> Result<Value> {
+    ) -> Result<Created> {
         let (file, scratch) = (self.out.join(PLAN), self.out.join(UNFINISHED));
         let is_repeated = file.exists();
         let (mut plan, rivals) = match is_repeated {
@@ -144,15 +143,14 @@ impl Whole<'_> {
             files::write(&genesis, &genesis_file::print(successor.trust.genesis()))?;
         }
         let sealed: Vec<String> = stores(&ending).iter().map(|data| data.display().to_string()).collect();
-        let mut document = report.document();
-        if !self.is_testnet {
-            document["out"] = json!(self.out.display().to_string());
-            document["genesis"] = json!(genesis.display().to_string());
-            document["existed"] = json!(existed);
-            document["next"] = json!(self.next_steps(&nodes, !sealed.is_empty()));
-        }
-        document["sealed"] = json!(sealed);
-        Ok(document)
+        let next = if self.is_testnet { Vec::new() } else { self.next_steps(&nodes, !sealed.is_empty()) };
+        Ok(Created {
+            opened: Opened { report: report.document(), sealed },
+            out: self.out.display().to_string(),
+            genesis: genesis.display().to_string(),
+            existed,
+            next,
+        })
     }
 
     /// The plan of an earlier run, if that had the same arguments.

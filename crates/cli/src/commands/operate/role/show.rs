@@ -3,20 +3,84 @@
 use crate::budget;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::documents::COMPLETENESS;
+use crate::governance::documents::{COMPLETENESS, GrantDocument};
 use crate::governance::roles::Right;
 use crate::governance::roles::outlook::{NOT_PRIVATE, OPEN};
 use crate::lookalikes::look;
 use crate::names::word;
+use crate::schema::Document;
 use quorate_client::{AccessSettings, ClientKey, ClientRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::roles::{Budget, DEFAULT, Grant, Role};
 use quorate_types::{ErrorCode, RegistryMode};
-use serde_json::{Value, json};
+use serde::Serialize;
+use utoipa::ToSchema;
 
-fn document(role: &Role) -> Value {
-    let grants: Vec<_> = Right::all_of(&role.grants).iter().map(Right::document).collect();
-    json!({ "name": role.name, "budget": role.budget.limit(), "grants": grants })
+pub(super) const ROLE_LIST: Document<RoleList> = Document::new("role.list");
+pub(super) const ROLE_SHOW: Document<RoleShown> = Document::new("role.show");
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct RoleList {
+    height: u64,
+    registry: &'static str,
+    roles: Vec<RoleDocument>,
+    unproven: &'static [&'static str],
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct RoleShown {
+    #[serde(flatten)]
+    role: RoleDocument,
+    height: u64,
+    registry: &'static str,
+    /// Null for the role `default`, which every key has.
+    #[schema(required)]
+    holders: Option<Vec<Holder>>,
+    unproven: &'static [&'static str],
+}
+
+#[derive(Serialize, ToSchema)]
+struct Holder {
+    name: String,
+    /// The client's newest key.
+    key: String,
+    /// The client's first key, to which the role belongs.
+    first: String,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RoleDocument {
+    name: String,
+    /// In bytes per day. Null if unlimited.
+    #[schema(required)]
+    budget: Option<u64>,
+    grants: Vec<GrantDocument>,
+}
+
+fn document(role: &Role) -> RoleDocument {
+    let grants = Right::all_of(&role.grants).iter().map(Right::document).collect();
+    RoleDocument { name: role.name.clone(), budget: role.budget.limit(), grants }
+}
+
+#[derive(Serialize, ToSchema)]
+pub(in crate::commands::operate) struct ClientRoles {
+    roles: Vec<RoleDocument>,
+    /// In bytes per day. Null if unlimited.
+    #[schema(required)]
+    budget: Option<u64>,
+    /// How many bytes count against the budget.
+    #[schema(required)]
+    used: Option<u64>,
+}
+
+impl ClientRoles {
+    pub(in crate::commands::operate) fn of(client: &ClientRights) -> Self {
+        Self {
+            roles: client.roles.iter().map(document).collect(),
+            budget: client.allowance.map(|allowance| allowance.budget.0),
+            used: client.allowance.map(|allowance| allowance.usage.bytes()),
+        }
+    }
 }
 
 /// What `role` allows, or the word "nothing".
@@ -35,9 +99,11 @@ pub(super) async fn list(context: &Context) -> Result {
     let client = context.client(None).await?;
     let access = client.access().recent().await?;
     let (settings, roles) = tokio::try_join!(access.settings(), access.roles())?;
-    let document = json!({
-        "schema": "quorate.role.list.v1", "height": settings.height, "registry": settings.registry.name(),
-        "roles": roles.iter().map(document).collect::<Vec<_>>(), "unproven": COMPLETENESS,
+    let document = ROLE_LIST.of(&RoleList {
+        height: settings.height,
+        registry: settings.registry.name(),
+        roles: roles.iter().map(document).collect(),
+        unproven: COMPLETENESS,
     });
     let row = |role: &Role| vec![word(&role.name), budget::per_day(role.budget), rights(role).join(", ")];
     context.output.table(
@@ -85,13 +151,18 @@ pub(super) async fn one(context: &Context, name: &str) -> Result {
     let key = |holder: &ClientKey| {
         public_key_to_text(&holder.record.as_ref().map_or(holder.key, |record| record.newest))
     };
-    let entry =
-        |holder| json!({ "key": key(holder), "name": holder.name, "first": public_key_to_text(&holder.key) });
-    let mut document = document(&role);
-    document["schema"] = "quorate.role.show.v1".into();
-    document["unproven"] = COMPLETENESS.into();
-    (document["height"], document["registry"]) = (settings.height.into(), settings.registry.name().into());
-    document["holders"] = (!is_default).then(|| holders.iter().map(entry).collect::<Vec<_>>()).into();
+    let entry = |holder: &ClientKey| Holder {
+        name: holder.name.clone(),
+        key: key(holder),
+        first: public_key_to_text(&holder.key),
+    };
+    let document = ROLE_SHOW.of(&RoleShown {
+        role: document(&role),
+        height: settings.height,
+        registry: settings.registry.name(),
+        holders: (!is_default).then(|| holders.iter().map(entry).collect()),
+        unproven: COMPLETENESS,
+    });
     context.output.data(&document, || {
         let named = |holder: &ClientKey| format!("{}  {}", word(&holder.name), key(holder)).trim().to_owned();
         let held = match holders.is_empty() {
@@ -107,15 +178,9 @@ pub(super) async fn one(context: &Context, name: &str) -> Result {
     Ok(())
 }
 
-/// Adds a client's roles, budget and use to `into`. Returns the same as lines of text, or `None` if
-/// the client has only the role `default` and operators have not limited that.
-pub(in crate::commands::operate) fn of_client(
-    client: &ClientRights,
-    into: &mut Value,
-) -> Option<Vec<String>> {
-    into["roles"] = client.roles.iter().map(document).collect();
-    into["budget"] = client.allowance.map(|allowance| allowance.budget.0).into();
-    into["used"] = client.allowance.map(|allowance| allowance.usage.bytes()).into();
+/// A client's roles, budget and use as lines of text. `None` if the client has only the role
+/// `default` and operators have not limited that.
+pub(in crate::commands::operate) fn of_client(client: &ClientRights) -> Option<Vec<String>> {
     if client.roles == [Role::unchanged(DEFAULT)] {
         return None;
     }

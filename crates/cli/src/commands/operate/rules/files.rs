@@ -1,6 +1,7 @@
 //! `quorate rules approve` and `quorate rules show FILE`: approvals that travel as files. Also the
 //! options that say what to raise.
 
+use super::documents::{Approvals, Approved, ApprovedStep, RULES_APPROVAL, RULES_APPROVE};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::as_operator;
@@ -10,13 +11,13 @@ use crate::governance::raising::texts;
 use crate::names::word;
 use crate::options::{NodeFile, duration};
 use crate::output::time;
+use crate::schema::Hash;
 use clap::Args;
 use quorate_client::Client;
 use quorate_client::governance::{Standing, Step, approve_steps, approving_keys, unapproved};
 use quorate_client::raises::RaisePlan;
 use quorate_crypto::public_key_to_text;
 use quorate_types::{Raise, raise};
-use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -84,7 +85,7 @@ pub(super) fn given(
 }
 
 /// Describes what an approval of `plan` signs, and who has approved `steps`.
-fn described(client: &Client, standing: &Standing, plan: &RaisePlan, steps: &[Step]) -> (String, Value) {
+fn described(client: &Client, standing: &Standing, plan: &RaisePlan, steps: &[Step]) -> (String, Approvals) {
     let (trust, approvers) =
         (client.trust(), steps.last().map_or_else(Vec::new, |(_, approvals)| approving_keys(approvals)));
     let (have, needed) = (standing.count(&approvers), standing.needed);
@@ -97,18 +98,21 @@ fn described(client: &Client, standing: &Standing, plan: &RaisePlan, steps: &[St
         [] => "the ledger has reached this version already".to_owned(),
         _ => format!("{have} of {needed} approvals: {}", names.join(", ")),
     });
-    let step = |(target, approvals): &Step| {
-        json!({
-            "version": target.version, "summary": summary(&target.application, target.version),
-            "approvers": approving_keys(approvals).iter().map(public_key_to_text).collect::<Vec<_>>(),
-        })
+    let step = |(target, approvals): &Step| ApprovedStep {
+        version: target.version,
+        summary: summary(&target.application, target.version),
+        approvers: approving_keys(approvals).iter().map(public_key_to_text).collect(),
     };
-    let document = json!({
-        "schema": "quorate.rules.approval.v1", "ledger": trust.ledger().to_string(),
-        "application": plan.application, "version": plan.last, "until_ms": plan.until.0,
-        "steps": steps.iter().map(step).collect::<Vec<_>>(), "approvals": have, "approvals_needed": needed,
-    });
-    (lines.join("\n  "), document)
+    let approvals = Approvals {
+        ledger: Hash::of(trust.ledger()),
+        application: plan.application.clone(),
+        version: plan.last,
+        until_ms: plan.until.0,
+        steps: steps.iter().map(step).collect(),
+        approvals: have,
+        approvals_needed: needed,
+    };
+    (lines.join("\n  "), approvals)
 }
 
 pub(super) async fn show(context: &Context, arguments: &[String]) -> Result {
@@ -116,8 +120,8 @@ pub(super) async fn show(context: &Context, arguments: &[String]) -> Result {
     let client = context.client(None).await?;
     let standing = Standing::read(&client).await?;
     let (plan, steps) = given(context, (&client, &standing), raises, &Raising::default())?;
-    let (text, document) = described(&client, &standing, &plan, &steps);
-    context.output.data(&document, || text);
+    let (text, approvals) = described(&client, &standing, &plan, &steps);
+    context.output.data(&RULES_APPROVAL.of(&approvals), || text);
     Ok(())
 }
 
@@ -148,10 +152,10 @@ pub(super) async fn approve(
         return Err(reached(&standing, &plan.application));
     }
     key.signing(|key| approve_steps(&mut steps, &client.trust().ledger(), key))?;
-    let (description, mut document) = described(&client, &standing, &plan, &steps);
+    let (description, approvals) = described(&client, &standing, &plan, &steps);
     context.output.note(format!("you approve: {description}"));
     let text = texts::write(&steps);
-    (document["schema"], document["approval"]) = ("quorate.rules.approve.v1".into(), text.clone().into());
+    let document = RULES_APPROVE.of(&Approved { approvals, approval: text.clone() });
     context.output.data(&document, || text);
     let is_complete =
         steps.iter().all(|(_, approvals)| standing.counting(approvals).len() == standing.needed);

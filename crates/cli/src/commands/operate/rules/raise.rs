@@ -1,6 +1,7 @@
 //! `quorate rules raise` and `quorate rules propose`. Both add the user's approval, and carry the
 //! raise out if it then has enough. They differ in what they call a success.
 
+use super::documents::{Proposed, RULES_PROPOSE, RULES_RAISE, RaiseState, Reached};
 use super::files::{self, Raising};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -12,13 +13,13 @@ use crate::governance::voters::Voters;
 use crate::governance::wait::conclude_raise;
 use crate::governance::{as_operator, what_next};
 use crate::output::time;
+use crate::schema::Hash;
 use quorate_client::governance::{
     Raised, Raises, Step, approve_steps, approving_keys, known_by_all, unapproved,
 };
 use quorate_client::raises::{RaisePlan, RaiseProposal};
 use quorate_custody::SigningKey;
 use quorate_types::{ErrorCode, TransactionId};
-use serde_json::{Value, json};
 
 pub(super) async fn run(context: &Context, arguments: &[String], raising: &Raising) -> Result {
     let (context, given) = (&as_operator(context), files::read(arguments)?);
@@ -128,10 +129,12 @@ pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
     let mut raises = proposals::read(context, context.client(None).await?).await?;
     let needed = raises.standing.needed;
     let done = |raised: Raised, id: Option<TransactionId>| {
-        let mut document = document("quorate.rules.propose.v1", &raised);
-        document["proposal"] = json!(id.map(|id| id.to_string()));
-        (document["approvals_needed"], document["effective_from"]) =
-            (needed.into(), (raised.height + 1).into());
+        let document = RULES_PROPOSE.of(&Proposed {
+            proposal: id.map(Hash::of),
+            approvals_needed: needed,
+            effective_from: Some(raised.height + 1),
+            raise: RaiseState::Reached(Reached::of(&raised)),
+        });
         context.output.data(&document, || raised_text(&raised));
         Ok(())
     };
@@ -152,10 +155,16 @@ pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
     if let Some(raised) = conclude(context, &raises, &proposal).await? {
         return done(raised, Some(proposal.id()));
     }
-    let document = json!({
-        "schema": "quorate.rules.propose.v1", "proposal": proposal.id().to_string(),
-        "application": plan.application, "version": plan.last, "until_ms": proposal.plan().until.0,
-        "approvals": raises.count(&proposal), "approvals_needed": needed, "effective_from": null,
+    let document = RULES_PROPOSE.of(&Proposed {
+        proposal: Some(Hash::of(proposal.id())),
+        approvals_needed: needed,
+        effective_from: None,
+        raise: RaiseState::Pending {
+            application: plan.application.clone(),
+            version: plan.last,
+            until_ms: proposal.plan().until.0,
+            approvals: raises.count(&proposal),
+        },
     });
     let text = pending(&raises, &proposal).await?;
     context.output.data(&document, || text);
@@ -180,16 +189,8 @@ async fn pending(raises: &Raises, proposal: &RaiseProposal) -> Result<String> {
     Ok(lines.join("\n  ") + &what_next(&[id], &proposal, &voters))
 }
 
-fn document(schema: &str, raised: &Raised) -> Value {
-    let step = |(version, height): &(u32, u64)| json!({ "version": version, "height": height });
-    json!({
-        "schema": schema, "application": raised.application, "version": raised.version, "height": raised.height,
-        "steps": raised.steps.iter().map(step).collect::<Vec<_>>(),
-    })
-}
-
 fn report(context: &Context, raises: &Raises, raised: &Raised, raising: &Raising) -> Result {
-    context.output.data(&document("quorate.rules.raise.v1", raised), || raised_text(raised));
+    context.output.data(&RULES_RAISE.of(&Reached::of(raised)), || raised_text(raised));
     let newest = known_by_all(raises.standing.report(&raised.application)?, 1);
     if newest > raised.version && raising.to.is_none() {
         let option = option_for(&raised.application);

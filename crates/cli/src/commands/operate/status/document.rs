@@ -4,7 +4,7 @@ use crate::archive::PredecessorDocument;
 use crate::diagnosis::clocks::WrongClock;
 use crate::diagnosis::documents::{Link, Pair, TwoResults};
 use crate::diagnosis::survey::Report;
-use crate::schema::Typed;
+use crate::schema::Document;
 use quorate_client::v1;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -38,9 +38,7 @@ pub(crate) struct Status {
     pub(super) unproven: &'static [&'static str],
 }
 
-impl Typed for Status {
-    const NAME: &'static str = "status";
-}
+pub(crate) const STATUS: Document<Status> = Document::new("status");
 
 /// A change of the members that is approved, and has not taken effect yet.
 #[derive(Serialize, ToSchema)]

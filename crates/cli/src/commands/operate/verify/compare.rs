@@ -9,14 +9,25 @@ use crate::context::Context;
 use crate::escape::shown;
 use crate::failure::{Failure, Result};
 use crate::ledger_files::LedgerFiles;
+use crate::schema::Document;
 use blocks::{Comparison, Side};
 use quorate_client::ErrorCode;
 use quorate_ledger::tree::Leaf;
 use quorate_proof::TrustRoot;
 use quorate_storage::state::{OpenedState, StateReader};
 use quorate_types::Seq;
-use serde_json::json;
+use serde::Serialize;
 use std::path::Path;
+use utoipa::ToSchema;
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Compared {
+    equal: bool,
+    blocks: u64,
+    state: String,
+}
+
+pub(super) const VERIFY_COMPARE: Document<Compared> = Document::new("verify.compare");
 
 /// Compares the ledgers in two directories.
 ///
@@ -29,12 +40,7 @@ pub(super) fn run(context: &Context, a: &Path, b: &Path) -> Result {
     let trust = sides[1].follow(sides[0].follow(context.trust()?)?)?;
     let height = compare_blocks(&sides, &trust)?;
     let state = compare_states(&sides, &trust)?;
-    let document = json!({
-        "schema": "quorate.verify.compare.v1",
-        "equal": true,
-        "blocks": height.get(),
-        "state": state,
-    });
+    let document = VERIFY_COMPARE.of(&Compared { equal: true, blocks: height.get(), state: state.clone() });
     context.output.data(&document, || format!("equal up to block {height}; state: {state}"));
     Ok(())
 }

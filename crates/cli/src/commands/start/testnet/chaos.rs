@@ -1,7 +1,7 @@
 //! `quorate testnet chaos`: clients send transactions and reads while replicas are killed, paused
 //! and cut off. The command then checks all answers, and the ledgers of all replicas.
 
-use crate::clock::millis;
+use super::documents::{Chaos, Disturbed, TESTNET_CHAOS};
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
 use quorate_proof::TrustRoot;
@@ -10,7 +10,7 @@ use quorate_testnet::chaos::{self, Event, History, Kind};
 use quorate_testnet::control::{Request, ask};
 use quorate_testnet::links::Rule;
 use quorate_types::ErrorCode;
-use serde_json::{Value, json};
+use quorate_types::time::millis;
 use std::path::Path;
 use std::time::Duration;
 
@@ -83,11 +83,13 @@ fn random_seed() -> Result<u64> {
 
 fn report(context: &Context, seed: u64, events: &[Event], history: &History, checks: &[String]) {
     let (unknown, longest) = (history.unknown(), history.longest_wait());
-    let document = json!({
-        "schema": "quorate.testnet.chaos.v1", "seed": seed,
-        "events": events.iter().map(event_document).collect::<Vec<_>>(),
-        "acknowledged": history.acknowledged(), "unknown": unknown, "longest_wait_ms": millis(longest),
-        "checks": checks,
+    let document = TESTNET_CHAOS.of(&Chaos {
+        seed,
+        events: events.iter().map(Disturbed::of).collect(),
+        acknowledged: history.acknowledged(),
+        unknown,
+        longest_wait_ms: millis(longest),
+        checks: checks.to_vec(),
     });
     context.output.checks(&document, || {
         let mut lines = vec![format!(
@@ -126,12 +128,4 @@ fn line(event: &Event) -> String {
         event.acknowledged,
         event.recovered.as_secs_f64()
     )
-}
-
-fn event_document(event: &Event) -> Value {
-    json!({
-        "at_ms": millis(event.at), "node": event.disturbance.node, "what": event.disturbance.kind.name(),
-        "effect": event.effect, "had_effect": event.had_effect, "acknowledged": event.acknowledged,
-        "recovered_ms": millis(event.recovered),
-    })
 }

@@ -8,7 +8,6 @@ use quorate_testnet::Testnet;
 use quorate_testnet::control::{Request, ask};
 use quorate_testnet::links::{LinkState, Rule};
 use quorate_types::ErrorCode;
-use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;
 
@@ -124,16 +123,6 @@ pub(super) fn describe(link: &LinkState) -> String {
     let effects = if effects.is_empty() { "undisturbed".to_owned() } else { effects.join(", ") };
     let counts = link.counts;
     format!("{} to {}: {effects}; {} packets passed, {} lost", link.from, link.to, counts.passed, counts.lost)
-}
-
-pub(super) fn document(link: &LinkState) -> Value {
-    let LinkState { from, to, rule, counts } = link;
-    json!({
-        "from": from, "to": to, "delay_ms": rule.delay_ms, "jitter_ms": rule.jitter_ms,
-        "loss_percent": rule.loss_percent, "duplicate_percent": rule.duplicate_percent, "rate": rule.rate,
-        "uplink": rule.uplink, "cut": rule.cut,
-        "passed": counts.passed, "lost": counts.lost, "held": counts.held, "doubled": counts.doubled,
-    })
 }
 
 #[cfg(test)]

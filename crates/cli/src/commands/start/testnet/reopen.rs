@@ -5,19 +5,22 @@
 
 use super::up::{self, UpTestnet};
 use super::{Directory, absolute, resolve, wait_until_free};
-use crate::commands::operate::reopen::{Options, Whole};
+use crate::commands::operate::reopen::{Created, Opened, Options, Whole};
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
 use crate::options::duration;
 use crate::reopen::files::{self, at};
+use crate::schema::Document;
 use clap::Args;
 use quorate_testnet::Testnet;
 use quorate_testnet::control::{self, Request, ask};
 use quorate_types::ErrorCode;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use utoipa::ToSchema;
 
 /// The folder in which the new directories are prepared.
 const DRAFT: &str = "reopening";
@@ -41,6 +44,18 @@ pub(crate) struct Reopen {
     wait: Duration,
 }
 
+#[derive(Serialize, ToSchema)]
+pub(super) struct Reopened {
+    // This is the file `REPORT` as it is, since an earlier run may have written it.
+    #[serde(flatten)]
+    #[schema(value_type = Opened)]
+    report: Value,
+    dir: String,
+    archive: String,
+}
+
+pub(super) const TESTNET_REOPEN: Document<Reopened> = Document::new("testnet.reopen");
+
 pub(super) fn run(context: &Context, asked: &Reopen) -> Result {
     let dir = resolve(asked.dir.path());
     let mut testnet = Testnet::load(&dir)?;
@@ -52,12 +67,12 @@ pub(super) fn run(context: &Context, asked: &Reopen) -> Result {
         context.output.note("stopped the replicas");
     }
     if !draft.join(REPORT).exists() {
-        let report = prepare(context, asked, &dir, &testnet)?;
+        let created = prepare(context, asked, &dir, &testnet)?;
+        let report = serde_json::to_value(&created.opened).expect("a report must have a JSON form");
         files::write(&draft.join(REPORT), &report.to_string())?;
     }
     let report = at(&draft, std::fs::read(draft.join(REPORT)))?;
-    let mut document: Value =
-        serde_json::from_slice(&report).ok().filter(Value::is_object).unwrap_or_else(|| json!({}));
+    let report: Map<String, Value> = serde_json::from_slice(&report).unwrap_or_default();
     let archive = exchange(&dir, &mut testnet)?;
     let options = UpTestnet {
         dir: asked.dir.clone(),
@@ -68,9 +83,11 @@ pub(super) fn run(context: &Context, asked: &Reopen) -> Result {
         supervise_only: false,
     };
     up::run(context, &absolute(&dir)?, &options)?;
-    document["schema"] = json!("quorate.testnet.reopen.v1");
-    document["dir"] = json!(dir.display().to_string());
-    document["archive"] = json!(archive.display().to_string());
+    let document = TESTNET_REOPEN.of(&Reopened {
+        report: report.into(),
+        dir: dir.display().to_string(),
+        archive: archive.display().to_string(),
+    });
     context.output.data(&document, || {
         format!(
             "reopened {} (ledger {}); the old directories are in {}",
@@ -83,7 +100,7 @@ pub(super) fn run(context: &Context, asked: &Reopen) -> Result {
 }
 
 /// Seals the replicas that still have a data directory, and creates the new ones in [`DRAFT`].
-fn prepare(context: &Context, asked: &Reopen, dir: &Path, testnet: &Testnet) -> Result<Value> {
+fn prepare(context: &Context, asked: &Reopen, dir: &Path, testnet: &Testnet) -> Result<Created> {
     let nodes = (0..testnet.node.len()).map(|index| Testnet::node_dir(dir, index));
     let sources: Vec<PathBuf> =
         nodes.filter(|node| quorate_node::is_initialised(&node.join("data"))).collect();

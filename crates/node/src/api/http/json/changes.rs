@@ -1,6 +1,6 @@
 //! What a block changed: keys, entries of topics, and keys that expired.
 
-use super::shapes::Bytes;
+use quorate_api::json::Bytes;
 use quorate_api::v1;
 use quorate_types::effects::{Effect, EffectKind, Expiries, effects};
 use quorate_types::{LedgerTime, TransactionResult};

@@ -3,9 +3,7 @@
 use super::escaped::Json;
 use super::freshness::Freshness;
 use super::input::Fresh;
-use super::outputs::in_words;
 use super::problem::{self, Path, Problem, Query};
-use super::shapes::Bytes;
 use crate::api::access_log;
 use crate::api::auth::Reader;
 use crate::api::service::Service;
@@ -14,6 +12,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use quorate_api::json::{Bytes, fail_text};
 use quorate_api::v1;
 use quorate_types::FailReason;
 use quorate_types::contracts::ContractRecord;
@@ -116,7 +115,7 @@ pub(super) async fn query(
         let payload = axum::body::to_bytes(body, most).await.map_err(too_large)?.into();
         let v1::ContractAnswer { height, block_time_ms, reason, output, fuel } =
             service.query_contract(&reader, v1::QueryContractRequest { name, payload, at_least: 0 }).await?;
-        let reason = u8::try_from(reason).ok().and_then(FailReason::from_code).map(in_words);
+        let reason = u8::try_from(reason).ok().and_then(FailReason::from_code).map(fail_text);
         let answer = ContractAnswer { height, ok: reason.is_none(), reason, output: output.into(), fuel };
         service.slowly(move |_| Ok((height, block_time_ms, Json(answer).into_response()))).await
     };

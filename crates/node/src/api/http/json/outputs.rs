@@ -1,7 +1,7 @@
 //! What a transaction returned, in the form in which `quorate -o json` prints it.
 
 use super::leases::Lease;
-use super::shapes::Bytes;
+use quorate_api::json::{Bytes, fail_text, revision};
 use quorate_types::contracts::ContractRefusal;
 use quorate_types::roles::RoleRefusal;
 use quorate_types::{
@@ -61,11 +61,6 @@ impl From<OperationOutput> for Output {
     }
 }
 
-/// Names the transaction with the number `index` in the block at `height`.
-pub(super) fn revision(height: u64, index: u32) -> String {
-    format!("{height}.{index}")
-}
-
 /// The decoded result of a transaction.
 #[derive(Default)]
 pub(super) struct Decoded {
@@ -96,7 +91,7 @@ impl Decoded {
                     _ => None,
                 };
                 let failed = Self::because("failed", (*reason).into(), told);
-                (Self { reason: Some(in_words(*reason)), operation: Some(*operation), ..failed }, output)
+                (Self { reason: Some(fail_text(*reason)), operation: Some(*operation), ..failed }, output)
             }
         };
         // The bytes of another application are no list of outputs, even if they decode as one.
@@ -141,18 +136,6 @@ fn lacked_right(app: &str, payload: &[u8], index: u32, output: &[u8]) -> Option<
 /// The standard explanation names both causes. For other applications, the output names the limit.
 fn exceeded_limit(app: &str, output: &[u8]) -> Option<String> {
     (app != operation::APP && !output.is_empty()).then(|| String::from_utf8_lossy(output).into_owned())
-}
-
-pub(super) fn in_words(reason: FailReason) -> &'static str {
-    match reason {
-        FailReason::Malformed => "malformed operations",
-        FailReason::CasMismatch => "compare-and-set did not match",
-        FailReason::KeyExists => "key exists",
-        FailReason::LimitExceeded => "limit exceeded",
-        FailReason::Application => "refused by the application",
-        FailReason::LeaseHeld => "another client has the lease",
-        FailReason::LeaseLost => "the lease has ended",
-    }
 }
 
 #[cfg(test)]

@@ -2,8 +2,9 @@
 //! milliseconds since 1970.
 
 use super::changes::{Appended, Change, changes};
-use super::outputs::{Decoded, Output, revision};
+use super::outputs::{Decoded, Output};
 use super::problem::Problem;
+use quorate_api::json::{Bytes, revision};
 use quorate_api::v1;
 use quorate_crypto::transaction_id;
 use quorate_proof::TrustRoot;
@@ -12,21 +13,6 @@ use quorate_types::operation::StoredValue;
 use quorate_types::{ErrorCode, LedgerTime, TransactionResult, operation};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-/// A byte string, shown as text if it is valid UTF-8 and as hex if it is not.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(untagged)]
-pub(super) enum Bytes {
-    Text(String),
-    Hex { hex: String },
-}
-
-impl From<Vec<u8>> for Bytes {
-    fn from(bytes: Vec<u8>) -> Self {
-        String::from_utf8(bytes)
-            .map_or_else(|error| Self::Hex { hex: hex::encode(error.as_bytes()) }, Self::Text)
-    }
-}
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Entry {

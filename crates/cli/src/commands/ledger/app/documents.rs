@@ -1,0 +1,56 @@
+//! The JSON of `quorate app`.
+
+use crate::pages::{Source, Tail};
+use crate::schema::{Document, ListDocument, Time};
+use quorate_api::json::Bytes;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Pair {
+    key: Bytes,
+    value: Bytes,
+}
+
+impl Pair {
+    pub(super) fn of(key: &[u8], value: &[u8]) -> Self {
+        Self { key: Bytes::of(key), value: Bytes::of(value) }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Got {
+    pub(super) application: String,
+    #[serde(flatten)]
+    pub(super) pair: Pair,
+    pub(super) height: u64,
+    pub(super) block_time: Time,
+    pub(super) signers: usize,
+}
+
+pub(super) const APP_GET: Document<Got> = Document::new("app.get");
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct KeysHead {
+    pub(super) application: String,
+    #[serde(flatten)]
+    pub(super) source: Source,
+}
+
+pub(super) const APP_KEYS: ListDocument<KeysHead, Pair, Tail> = ListDocument::new("app.keys", "entries");
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Applications {
+    pub(super) height: u64,
+    pub(super) applications: Vec<Application>,
+    pub(super) unproven: &'static [&'static str],
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct Application {
+    pub(super) name: String,
+    /// One of: genesis, added.
+    pub(super) origin: &'static str,
+}
+
+pub(super) const APP_LIST: Document<Applications> = Document::new("app.list");
