@@ -69,10 +69,14 @@ fn a_ledger_without_operators_stays_on_rules_1_and_gets_an_operator() {
     let nodes = Nodes::start(&net, "new/solo");
     until_it_commits(&net, &client_of("new"));
     assert_eq!(rules(&client_of("new")), 1);
+    assert!(!report["next"].to_string().contains("reader keys"), "{report}");
+    json(&net, &format!("{} kv put readers/someone/key any", client_of("new")));
     drop(nodes);
 
     let boss = json(&net, "key new --out boss.pem")["public"].as_str().unwrap().to_owned();
-    json(&net, &format!("reopen all new/solo --out newer --yes --operator boss={boss}"));
+    let again = json(&net, &format!("reopen all new/solo --out newer --yes --operator boss={boss}"));
+    let advice = format!("--sealed-on {}", report["ledger"].as_str().unwrap());
+    assert!(again["next"].to_string().contains(&advice), "{again}");
     let (_nodes, client) = (Nodes::start(&net, "newer/solo"), client_of("newer"));
     until_it_commits(&net, &client);
     json(&net, "--genesis newer/genesis.toml --key boss.pem rules raise");

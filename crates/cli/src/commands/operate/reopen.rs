@@ -279,7 +279,8 @@ fn sign(
                     node.config.node.genesis.display()
                 ),
             ];
-            certificate.into_iter().chain(rest).for_each(|step| context.output.note(format!("next: {step}")));
+            let steps = certificate.into_iter().chain(rest).chain(report.step_for_readers());
+            steps.for_each(|step| context.output.note(format!("next: {step}")));
         }
         (None, Some(_)) => context.output.note(format!(
             "next: send {} to another member; once a quorum has signed it, run this command again",

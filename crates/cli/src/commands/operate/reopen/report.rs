@@ -99,6 +99,20 @@ impl<'a> Report<'a> {
         self.ending.end.flaws.iter().map(|flaw| cell(&flaw.to_string())).collect()
     }
 
+    /// The step that clients must take if they have published reader keys. Publications and sealed values
+    /// name their ledger.
+    pub(super) fn step_for_readers(&self) -> Option<String> {
+        let end = &self.ending.end;
+        let found = end.state.snapshot().kv_page(b"readers/", None, 1, false);
+        (!found.is_ok_and(|page| page.entries.is_empty())).then(|| {
+            format!(
+                "have the clients publish their reader keys again, with quorate reader publish; old sealed values \
+                 need: --sealed-on {}",
+                end.header.ledger
+            )
+        })
+    }
+
     /// What may be lost, in one sentence.
     fn risk(&self) -> String {
         let end = &self.ending.end.header;

@@ -143,7 +143,8 @@ impl Whole<'_> {
             files::write(&genesis, &genesis_file::print(successor.trust.genesis()))?;
         }
         let sealed: Vec<String> = stores(&ending).iter().map(|data| data.display().to_string()).collect();
-        let next = if self.is_testnet { Vec::new() } else { self.next_steps(&nodes, !sealed.is_empty()) };
+        let mut next = if self.is_testnet { Vec::new() } else { self.next_steps(&nodes, !sealed.is_empty()) };
+        next.extend(report.step_for_readers());
         Ok(Created {
             opened: Opened { report: report.document(), sealed },
             out: self.out.display().to_string(),

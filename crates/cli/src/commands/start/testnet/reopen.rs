@@ -68,6 +68,8 @@ pub(super) fn run(context: &Context, asked: &Reopen) -> Result {
     }
     if !draft.join(REPORT).exists() {
         let created = prepare(context, asked, &dir, &testnet)?;
+        // A run that is killed later on would not come here again.
+        created.next.iter().for_each(|step| context.output.note(format!("next: {step}")));
         let report = serde_json::to_value(&created.opened).expect("a report must have a JSON form");
         files::write(&draft.join(REPORT), &report.to_string())?;
     }
