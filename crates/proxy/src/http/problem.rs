@@ -64,13 +64,9 @@ impl Problem {
         problem.titled(text.what).fix(text.fix)
     }
 
-    /// A request that is wrong in itself. `detail` may quote it, so only its beginning is kept.
+    /// A request that is wrong in itself. `detail` may quote it.
     pub(super) fn input(detail: impl Into<String>) -> Self {
-        let mut detail = detail.into();
-        if let Some((end, _)) = detail.char_indices().nth(600) {
-            detail.replace_range(end.., "…");
-        }
-        Self::new(StatusCode::BAD_REQUEST, ErrorCode::BadInput, detail)
+        Self::new(StatusCode::BAD_REQUEST, ErrorCode::BadInput, beginning(detail.into()))
             .titled("the request is malformed")
             .fix("correct the request; /verified/v1/openapi.json describes all fields")
     }
@@ -100,6 +96,14 @@ impl Problem {
         self.0.fix = Some(fix.into());
         self
     }
+}
+
+/// Cuts a text that may quote a request of any length.
+pub(super) fn beginning(mut text: String) -> String {
+    if let Some((end, _)) = text.char_indices().nth(600) {
+        text.replace_range(end.., "…");
+    }
+    text
 }
 
 impl From<ClientError> for Problem {

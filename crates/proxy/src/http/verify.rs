@@ -4,7 +4,7 @@ use super::Service;
 use super::body::{Json, Text};
 use super::bytes::split;
 use super::operations::{Flat, Held};
-use super::problem::Problem;
+use super::problem::{Problem, beginning};
 use super::writes::Outcome;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -131,7 +131,7 @@ pub(super) async fn verify(
 }
 
 fn refused(error: ProofFileError) -> Problem {
-    let (code, why) = (error.code(), error.to_string().chars().take(600).collect::<String>());
+    let (code, why) = (error.code(), beginning(error.to_string()));
     let problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, code, why);
     match code {
         ErrorCode::ProofUnreadable => problem.fix(WHAT_TO_SEND),
