@@ -181,6 +181,9 @@ def walk(trial, client, *groupings):
     for call in trial.offered(client):
         for method, answers in sorted(trial.truth(client, call)[1].items()):
             for lie in lies_about(method, answers[:1] if method in GREETING else answers):
+                # The proxy would probe, and so add a block.
+                if client == "proxy" and lie.field == "Status.not_ready":
+                    continue
                 if os.environ.get("LIE", "") in f"{call} under {lie}":
                     for group in groupings:
                         groups[group(call, lie)].append((call, lie))

@@ -8,7 +8,7 @@ use crate::gateways::{
 use crate::read::{Freshness, read_keys};
 use crate::relay::Relay;
 use crate::session::{Session, SessionError, Warn};
-use crate::signing::QueuedKey;
+use crate::signing::{LastFailure, QueuedKey};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -41,6 +41,7 @@ pub struct Builder {
     trust: Option<TrustRoot>,
     trusted_hash: Option<LedgerId>,
     key: Option<SigningKey>,
+    key_failure: LastFailure,
     sessions: Option<PathBuf>,
     session_warning: Option<SessionWarning>,
     omits_copies: bool,
@@ -403,7 +404,7 @@ impl Builder {
     fn queued_key(&self) -> Option<QueuedKey> {
         let key = self.key.clone()?;
         let timeout = self.timeout.unwrap_or(key.timeout());
-        Some(QueuedKey::new(key.with_timeout(timeout)))
+        Some(QueuedKey::new(key.with_timeout(timeout)).noting_in(&self.key_failure))
     }
 
     fn certificates(&self) -> Arc<Certificates> {

@@ -6,23 +6,24 @@
 mod body;
 mod bytes;
 mod description;
+mod direct;
 mod login;
+mod metrics;
 mod operations;
 mod problem;
 mod reads;
-mod standing;
 mod verify;
 mod watch;
 mod writes;
 
-use crate::Users;
+use crate::judge::Judge;
+use crate::{AbortOnDrop, Store, Users};
 use axum::Router;
 use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::from_fn_with_state;
 use axum::routing::get;
 use problem::Problem;
 use quorate_client::{Client, ClientError, SessionPool};
-use standing::Standing;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use utoipa_axum::router::OpenApiRouter;
@@ -48,7 +49,9 @@ pub struct Service(Arc<Shared>);
 struct Shared {
     client: Client,
     sessions: SessionPool,
-    standing: Standing,
+    judge: Arc<Judge>,
+    _judging: Arc<AbortOnDrop>,
+    requests: metrics::Requests,
     bodies: Arc<Semaphore>,
     agreeing: Semaphore,
     verifying: Arc<Semaphore>,
@@ -62,8 +65,21 @@ impl Service {
     /// # Errors
     /// If the ledger is private, and refuses the client's key.
     pub async fn start(client: Client) -> Result<Self, ClientError> {
-        Ok(Self(Arc::new(Shared {
-            standing: Standing::start(&client).await?,
+        let judge = direct::start_judge(&client).await?;
+        Ok(Self::new(client, judge))
+    }
+
+    /// Like [`Service::start`], for a proxy whose `store` was started with the same `client`. Both then have
+    /// one health, which is checked and logged once.
+    pub fn beside(store: &Store, client: Client) -> Self {
+        Self::new(client, store.judge())
+    }
+
+    fn new(client: Client, (judge, judging): (Arc<Judge>, Arc<AbortOnDrop>)) -> Self {
+        Self(Arc::new(Shared {
+            judge,
+            _judging: judging,
+            requests: metrics::Requests::default(),
             sessions: client.session_pool(),
             client,
             bodies: Arc::new(Semaphore::new(MAX_BODY_BYTES)),
@@ -71,7 +87,11 @@ impl Service {
             verifying: Arc::new(Semaphore::new(MAX_VERIFYING)),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             behind: Arc::new(Semaphore::new(MAX_BEHIND)),
-        })))
+        }))
+    }
+
+    pub(crate) fn health(&self) -> Result<(), String> {
+        self.0.judge.health()
     }
 
     /// The routes below [`PREFIX`]. With `users`, all but the description demand a password.
@@ -81,7 +101,7 @@ impl Service {
             router = router.route_layer(from_fn_with_state(users, login::guard));
         }
         router
-            .route_layer(from_fn_with_state(self.clone(), standing::count))
+            .route_layer(from_fn_with_state(self.clone(), metrics::count))
             .route(&format!("{PREFIX}/openapi.json"), get(description::serve))
             .method_not_allowed_fallback(async |method: Method, uri: Uri| {
                 let other = if method == Method::POST { "GET" } else { "POST, and JSON in the body" };

@@ -12,6 +12,7 @@ pub mod consul;
 mod convert;
 pub mod etcd;
 pub mod http;
+mod judge;
 pub mod kubernetes;
 mod mirror;
 mod serve;
@@ -35,4 +36,20 @@ pub async fn store_in_memory() -> Store {
 /// Ignores poisoning: a panic in one of the store's tasks stops the store anyway.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+/// Waits until the value in `sender` fulfils `holds`, and returns that value.
+async fn until<T: Clone>(sender: &tokio::sync::watch::Sender<T>, holds: impl FnMut(&T) -> bool) -> T {
+    let mut receiver = sender.subscribe();
+    let value = receiver.wait_for(holds).await.map(|value| value.clone());
+    value.expect("a channel is open while its sender is borrowed")
+}
+
+#[derive(Debug)]
+struct AbortOnDrop(tokio::task::AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }

@@ -14,16 +14,14 @@ mod limits;
 mod metrics;
 mod mutants;
 mod patience;
-mod pulse;
 mod queue;
 mod receipts;
 mod staging;
-pub(crate) mod standing;
 mod start;
-mod survey;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod work;
 
 pub use cache::Cache;
 pub use error::{Error, StartError};
@@ -31,7 +29,8 @@ pub use limits::Limits;
 pub use receipts::receipts;
 pub(crate) use staging::is_staging;
 
-use crate::{Mirror, Snapshot, Written, lock};
+use crate::judge::Judge;
+use crate::{AbortOnDrop, Mirror, Snapshot, Written, lock, until};
 use futures_util::future::BoxFuture;
 use ledger::{Facts, Ledger, Point};
 use quorate_types::coord::{Code, Head, LeaseId, Request};
@@ -39,7 +38,7 @@ use quorate_types::roles::KeyRange;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 /// How long a read or write may take.
@@ -66,7 +65,7 @@ impl Default for Options {
 #[derive(Clone)]
 pub struct Store {
     shared: Arc<Shared>,
-    _tasks: Arc<AbortOnDrop>,
+    tasks: Arc<AbortOnDrop>,
 }
 
 /// What the store and its tasks share.
@@ -77,8 +76,6 @@ struct Shared {
     recorder: cache::Recorder,
     /// The last block that the mirror has applied.
     applied: watch::Sender<Point>,
-    /// The height of the newest block that a barrier or receipt has proven.
-    proven: watch::Sender<u64>,
     /// Why no gateway has sent the next block, if that has failed.
     feed_failure: Mutex<Option<String>>,
     rounds: barrier::Rounds,
@@ -87,18 +84,10 @@ struct Shared {
     flights: bundles::Flights,
     terms: limits::KnownTerms,
     stagings: staging::Stagings,
-    standing: standing::Standing,
+    judge: Arc<Judge>,
     timers: timers::Timers,
     metrics: metrics::Metrics,
     stopped: watch::Sender<Option<String>>,
-}
-
-struct AbortOnDrop(AbortHandle);
-
-impl Drop for AbortOnDrop {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }
 
 impl std::fmt::Debug for Store {
@@ -160,7 +149,6 @@ impl Store {
             mirror: Mirror::new(options.history_bytes),
             recorder: cache::Recorder::default(),
             applied: watch::Sender::new(Point { height: 0, head: Head::EMPTY }),
-            proven: watch::Sender::new(0),
             feed_failure: Mutex::default(),
             rounds: barrier::Rounds::default(),
             quorum: watch::Sender::new(false),
@@ -168,18 +156,22 @@ impl Store {
             flights: bundles::Flights::default(),
             terms: limits::KnownTerms::read(ledger.clone()).await.map_err(StartError::Ledger)?,
             stagings: staging::Stagings::new(&ledger.facts()),
-            standing: standing::Standing::default(),
+            judge: Arc::new(Judge::new(
+                Some(options.scope.clone()),
+                Some("the mirror is not current yet".to_owned()),
+            )),
             timers: timers::Timers::new(options.scope),
             metrics: metrics::Metrics::default(),
             stopped: watch::Sender::new(None),
         });
         start::begin(&shared, &ledger, cache).await?;
         let tasks = tokio::spawn(run(shared.clone(), ledger)).abort_handle();
-        let store = Self { shared, _tasks: Arc::new(AbortOnDrop(tasks)) };
+        let store = Self { shared, tasks: Arc::new(AbortOnDrop(tasks)) };
         tokio::select! {
             caught_up = store.catch_up() => caught_up?,
             why = store.stopped() => return Err(StartError::Diverged(why)),
         }
+        store.shared.judge.open();
         follow::begin_history(&store.shared).await;
         Ok(store)
     }
@@ -189,7 +181,7 @@ impl Store {
         let (mut quorum, mut applied) = (self.quorum(), self.shared.applied.subscribe());
         while timeout(START_TIMEOUT, quorum.wait_for(|has| *has)).await.is_err() {
             if !applied.has_changed().unwrap_or(false) {
-                return Err(StartError::Ledger(self.shared.why_no_quorum()));
+                return Err(StartError::Ledger(self.health().err().unwrap_or_default()));
             }
             applied.mark_unchanged();
         }
@@ -278,7 +270,7 @@ impl Store {
 
     /// How long ago the ledger last worked for this proxy. With a quorum, that is about a second at most.
     pub fn last_contact(&self) -> Duration {
-        self.shared.last_contact()
+        self.shared.judge.last_contact()
     }
 
     /// Checks that the store can read and, if it has a key, write.
@@ -290,13 +282,13 @@ impl Store {
         if let Some(why) = shared.stopped.borrow().clone() {
             return Err(why);
         }
-        if !*shared.quorum.borrow() {
-            return Err(shared.why_no_quorum());
-        }
-        if let Some(bar) = shared.standing.bar() {
-            return Err(bar.explain(&shared.scope));
-        }
+        shared.judge.health()?;
         shared.timers.denied().map_or(Ok(()), |id| Err(leases::missing_right(id, &shared.scope)))
+    }
+
+    /// The judge, and what keeps it running.
+    pub(crate) fn judge(&self) -> (Arc<Judge>, Arc<AbortOnDrop>) {
+        (self.shared.judge.clone(), self.tasks.clone())
     }
 
     /// The store's metrics in the OpenMetrics text format, with the final `# EOF`.
@@ -314,11 +306,6 @@ impl Shared {
     fn running(&self) -> Result<(), Error> {
         if self.stopped.borrow().is_some() { Err(Error::Stopped) } else { Ok(()) }
     }
-
-    /// Notes that the block at `height` exists.
-    fn note_proven(&self, height: u64) {
-        self.proven.send_if_modified(|newest| std::mem::replace(newest, height.max(*newest)) < height);
-    }
 }
 
 /// Runs the store's tasks. If one ends or panics, stops them all.
@@ -326,11 +313,12 @@ async fn run(shared: Arc<Shared>, ledger: impl Ledger) {
     let mut tasks = JoinSet::new();
     tasks.spawn(follow::follow(shared.clone(), ledger.clone()));
     tasks.spawn(barrier::ask_rounds(shared.clone(), ledger.clone()));
-    tasks.spawn(barrier::watch_quorum(shared.clone()));
+    let (work, source) = (shared.clone(), ledger.clone());
+    tasks.spawn(async move {
+        work.judge.run(&source, &*work).await;
+        "the proxy no longer checks its health; please report this bug".to_owned()
+    });
     if shared.facts.has_key {
-        tasks.spawn(pulse::heed_gateways(shared.clone(), ledger.clone()));
-        tasks.spawn(pulse::probe_after_losses(shared.clone()));
-        tasks.spawn(standing::watch_key(shared.clone(), ledger.clone()));
         for kind in [timers::Kind::Own, timers::Kind::Narrower] {
             tasks.spawn(leases::end_expired(shared.clone(), ledger.clone(), kind));
         }
@@ -344,11 +332,4 @@ async fn run(shared: Arc<Shared>, ledger: impl Ledger) {
     shared.quorum.send_replace(false);
     shared.queue.clear();
     shared.flights.clear();
-}
-
-/// Waits until the value in `sender` fulfils `holds`, and returns that value.
-async fn until<T: Clone>(sender: &watch::Sender<T>, holds: impl FnMut(&T) -> bool) -> T {
-    let mut receiver = sender.subscribe();
-    let value = receiver.wait_for(holds).await.map(|value| value.clone());
-    value.expect("a channel is open while its sender is borrowed")
 }

@@ -1,9 +1,9 @@
 //! A ledger in memory, on which tests run a real [`Store`]. It executes each bundle at once, in a
 //! block of its own.
 
+use crate::judge::{Bar, Source, Trouble, Verdict};
 use crate::mirror::Loading;
-use crate::store::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms};
-use crate::store::standing::{Bar, Verdict};
+use crate::store::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms, Unsigned};
 use crate::{Error, Options, Store};
 use quorate_ledger::coord::Coord;
 use quorate_ledger::{Execution, TestLedger};
@@ -18,6 +18,8 @@ use tokio::sync::watch;
 
 /// A little less than the default of `max-tx-bytes`.
 pub(crate) const MAX_PAYLOAD: usize = 255 << 10;
+
+const REFUSAL: &str = "the agent refuses";
 
 /// A store on an empty ledger of its own.
 pub(crate) async fn store() -> Store {
@@ -43,6 +45,12 @@ pub(crate) struct Switches {
     pub(crate) failure: Option<Error>,
     /// Gateways report that the ledger cannot commit.
     pub(crate) trouble: bool,
+    /// Gateways report that they serve another ledger.
+    pub(crate) other_ledger: bool,
+    /// The signer refuses longer messages. With 0, it also fails each trial.
+    pub(crate) signs_up_to: Option<usize>,
+    /// Trials wait.
+    pub(crate) hold_trials: bool,
     /// Gateways refuse the key's bundles, for this reason.
     pub(crate) bar: Option<Bar>,
     /// The key's budget. Each bundle takes its length, and nothing drains.
@@ -73,6 +81,9 @@ pub(crate) struct Memory {
     reads: Arc<AtomicU64>,
     /// The length of the bundles that were executed through this connection.
     spent: Arc<AtomicU64>,
+    /// Whether a signature has failed since the last trial began.
+    has_failed: watch::Sender<bool>,
+    trials: Arc<AtomicU64>,
 }
 
 impl Memory {
@@ -92,6 +103,8 @@ impl Memory {
             signed: Arc::default(),
             reads: Arc::default(),
             spent: Arc::default(),
+            has_failed: watch::Sender::default(),
+            trials: Arc::default(),
         }
     }
 
@@ -101,6 +114,8 @@ impl Memory {
             switches: watch::Sender::default(),
             reads: Arc::default(),
             spent: Arc::default(),
+            has_failed: watch::Sender::default(),
+            trials: Arc::default(),
             ..self.clone()
         }
     }
@@ -128,6 +143,19 @@ impl Memory {
 
     pub(crate) fn spent(&self) -> u64 {
         self.spent.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn trials(&self) -> u64 {
+        self.trials.load(Ordering::SeqCst)
+    }
+
+    /// Lets the signer sign a message of `length` bytes, for whichever part of the proxy.
+    pub(crate) fn sign(&self, length: usize) -> Result<(), String> {
+        if self.switches.borrow().signs_up_to.is_some_and(|most| length > most) {
+            self.has_failed.send_replace(true);
+            return Err(REFUSAL.to_owned());
+        }
+        Ok(())
     }
 
     /// Executes a request of a client that bypasses all proxies. Returns the height.
@@ -166,6 +194,35 @@ impl Memory {
 
     async fn pass(&self, is_open: impl FnMut(&Switches) -> bool) -> Switches {
         self.switches.subscribe().wait_for(is_open).await.unwrap().clone()
+    }
+}
+
+impl Source for Memory {
+    fn has_key(&self) -> bool {
+        self.facts.has_key
+    }
+
+    async fn standing(&self, _: Option<&KeyRange>) -> Result<Verdict, String> {
+        let now = self.pass(|now| !now.no_quorum).await;
+        Ok(Verdict { bar: now.bar, budget: now.budget.map(|budget| (budget, self.spent())) })
+    }
+
+    async fn survey(&self, _: bool) -> Option<Trouble> {
+        let now = self.switches.borrow();
+        let other = now.other_ledger.then(|| Trouble::OtherLedger("a gateway".to_owned()));
+        other.or_else(|| now.trouble.then(|| Trouble::NotReady("too few members are reachable".to_owned())))
+    }
+
+    async fn failed_signature(&self) -> String {
+        crate::until(&self.has_failed, |has| *has).await;
+        REFUSAL.to_owned()
+    }
+
+    async fn trial(&self) -> Result<(), String> {
+        self.has_failed.send_replace(false);
+        self.trials.fetch_add(1, Ordering::SeqCst);
+        self.pass(|now| !now.hold_trials).await;
+        self.sign(1)
     }
 }
 
@@ -227,23 +284,18 @@ impl Ledger for Memory {
         MemoryFeed { memory: self.clone(), next: from, gateway: 0 }
     }
 
-    async fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, Self::Signed), String> {
+    async fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, Self::Signed), Unsigned> {
         assert!(payload.len() <= self.facts.max_payload, "a bundle of {} bytes", payload.len());
+        self.sign(payload.len()).map_err(|why| Unsigned { why, is_signers_fault: true })?;
         let id = self.next_id();
         Ok((id, (id, payload)))
     }
 
-    async fn sign_again(&self, (_, payload): &Self::Signed) -> Result<(TransactionId, Self::Signed), String> {
+    async fn sign_again(
+        &self,
+        (_, payload): &Self::Signed,
+    ) -> Result<(TransactionId, Self::Signed), Unsigned> {
         self.sign_bundle(payload.clone()).await
-    }
-
-    async fn standing(&self, _: &KeyRange) -> Result<Verdict, String> {
-        let now = self.pass(|now| !now.no_quorum).await;
-        Ok(Verdict { bar: now.bar, budget: now.budget.map(|budget| (budget, self.spent())) })
-    }
-
-    async fn survey(&self) -> Option<String> {
-        self.switches.borrow().trouble.then(|| "too few members are reachable".to_owned())
     }
 
     async fn send(&self, (id, payload): &Self::Signed) -> Fate {

@@ -4,7 +4,7 @@ import json
 import subprocess
 import tempfile
 import threading
-from contextlib import closing
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any
 from urllib.parse import urlencode
@@ -13,6 +13,8 @@ from command import program, serve_all
 from quorate_client.keys import public_key_from_text
 
 Answer = dict[str, Any]
+# A start gives the gateways only 2 s, which many starts at once would miss.
+STARTS = threading.Semaphore(3)
 
 
 class ProblemError(Exception):
@@ -107,11 +109,11 @@ def ask(address: str, words: list[Any]) -> Answer:
 
 def call(request: dict[str, Any]) -> Answer:
     command = [*program(request), "proxy", "--http", "127.0.0.1:0"]
-    with (
-        tempfile.TemporaryFile("w+") as log,
-        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True) as proxy,
-    ):
-        if not (started := proxy.stdout and proxy.stdout.readline()):
+    with tempfile.TemporaryFile("w+") as log, ExitStack() as stack:
+        with STARTS:
+            proxy = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True))
+            started = proxy.stdout and proxy.stdout.readline()
+        if not started:
             proxy.wait()
             log.seek(0)
             said = log.read()

@@ -96,6 +96,23 @@ impl Client {
         taken.used_by(sign(transaction, turn).await?)
     }
 
+    /// Waits until the signer has failed a signature, also that of an access token. Returns at once if it has
+    /// since the last [`Client::try_signer`] began. Without a signer outside the process, this never returns.
+    pub async fn signer_failure(&self) -> SignError {
+        let Some(key) = &self.key else { return std::future::pending().await };
+        key.failure().await
+    }
+
+    /// Lets the signer sign [`crate::SigningKey::TRIAL`], which uses no number and sends nothing. The trial
+    /// does not queue behind this client's other signatures.
+    ///
+    /// # Errors
+    /// If the client has a signer, and it fails.
+    pub async fn try_signer(&self) -> Result<(), SignError> {
+        let Some(key) = &self.key else { return Ok(()) };
+        key.trial().await
+    }
+
     /// The size of the largest transaction, with its signature, that the ledger takes and this client's key signs.
     pub fn max_transaction_bytes(&self) -> usize {
         let of_key = self.key.as_ref().and_then(|key| key.max_bytes()).unwrap_or(usize::MAX);

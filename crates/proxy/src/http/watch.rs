@@ -229,7 +229,7 @@ impl Watch {
 
     /// Reads one block. Returns its changes, if they are worth an event. This is cancel safe.
     async fn step(&mut self) -> Result<Option<Vec<Change>>, ClientError> {
-        if self.newest.max(self.service.height()) <= self.height + NEAR_BLOCKS {
+        if self.newest.max(*self.service.0.judge.proven.borrow()) <= self.height + NEAR_BLOCKS {
             self.behind = None;
         } else if self.behind.is_none() {
             self.behind = self.service.0.behind.clone().acquire_owned().await.ok();

@@ -1,11 +1,11 @@
 //! Weighs requests, sends them in bundles, and answers them when the mirror has applied those.
 
 use super::delivery::deliver;
-use super::ledger::Ledger;
-use super::pulse::{Pulse, Ticket};
+use super::ledger::{Ledger, Unsigned};
 use super::queue::{Queue, Reply, Waiting};
 use super::{Error, REQUEST_TIMEOUT, Shared, lock};
 use crate::Written;
+use crate::judge::{Pulse, Ticket};
 use quorate_ledger::coord::{Limits, weigh};
 use quorate_types::TransactionId;
 use quorate_types::coord::{Code, RULES, Request};
@@ -38,7 +38,6 @@ struct Flight {
 #[derive(Default)]
 pub(super) struct Flights {
     all: Mutex<HashMap<TransactionId, Flight>>,
-    pub(super) pulse: Pulse,
 }
 
 impl Flights {
@@ -49,9 +48,10 @@ impl Flights {
         id: TransactionId,
         results: impl Iterator<Item = Result<Written, Code>>,
         queue: &Queue,
+        pulse: &Pulse,
     ) {
         let Some(flight) = lock(&self.all).remove(&id) else { return };
-        self.pulse.committed(flight.ticket);
+        pulse.committed(flight.ticket);
         // Most callers write again at once. If the next bundle left without them, they would split into
         // two groups that take turns, and need twice the blocks.
         queue.expect(flight.replies.len(), GATHER.min(flight.left.elapsed() / 2));
@@ -113,7 +113,7 @@ impl Shared {
         if needs_upgrade {
             self.need_upgrade().await?;
         }
-        if self.standing.refuses_writes().await {
+        if self.judge.standing.refuses_writes().await {
             return Err(Error::Refused(Code::Denied));
         }
         loop {
@@ -185,12 +185,14 @@ pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
         shared.metrics.bundle_bytes.inc_by(payload.len() as u64);
         let (id, bundle) = match ledger.sign_bundle(payload).await {
             Ok(signed) => signed,
-            Err(why) => {
+            Err(Unsigned { why, is_signers_fault }) => {
                 if logged.as_ref() != Some(&why) {
-                    tracing::warn!("the proxy cannot sign: {}", logged.insert(why));
+                    tracing::warn!("a bundle is not signed: {}", logged.insert(why));
                 }
-                // For the proxy's health, this is a bundle that does not commit.
-                shared.flights.pulse.signed();
+                // The judge tries the signer itself. Any other cause is a bundle that does not commit.
+                if !is_signers_fault {
+                    shared.judge.pulse.signed(Instant::now());
+                }
                 replies.into_iter().for_each(|reply| drop(reply.send(Err(Error::Unsigned))));
                 continue;
             }
@@ -199,7 +201,7 @@ pub(super) async fn send(shared: Arc<Shared>, ledger: impl Ledger) -> String {
         shared.metrics.bundles.inc();
         shared.metrics.requests.inc_by(replies.len() as u64);
         let (landed, has_landed) = oneshot::channel();
-        let ticket = shared.flights.pulse.signed();
+        let ticket = shared.judge.pulse.signed(Instant::now());
         lock(&shared.flights.all)
             .insert(id, Flight { replies, left: last_left, ticket, _place: place, _landed: landed });
 

@@ -1,9 +1,8 @@
 //! Sees one signed bundle through to its end.
 
 use super::ledger::{Fate, Ledger};
-use super::pulse::Ticket;
-use super::standing::Bar;
 use super::{Error, REQUEST_TIMEOUT, Shared, lock};
+use crate::judge::{Bar, Ticket};
 use quorate_types::TransactionId;
 use quorate_types::coord::Code;
 use std::sync::{Arc, Mutex};
@@ -19,7 +18,7 @@ pub(super) async fn deliver<L: Ledger>(
     has_landed: oneshot::Receiver<()>,
     lost: Arc<Semaphore>,
 ) {
-    let (flights, current) = (&shared.flights, Mutex::new(id));
+    let (flights, judge, current) = (&shared.flights, &shared.judge, Mutex::new(id));
     let fail = |error| flights.fail(*lock(&current), error);
     let expire = async {
         if timeout(REQUEST_TIMEOUT, has_landed).await.is_err() {
@@ -30,8 +29,8 @@ pub(super) async fn deliver<L: Ledger>(
         loop {
             match ledger.send(&bundle).await {
                 Fate::Executed(height) => {
-                    flights.pulse.committed(ticket);
-                    return shared.note_proven(height);
+                    judge.pulse.committed(ticket);
+                    return judge.note_proven(height);
                 }
                 Fate::Void => {
                     let old = *lock(&current);
@@ -48,10 +47,10 @@ pub(super) async fn deliver<L: Ledger>(
                     }
                 }
                 Fate::Unregistered => {
-                    shared.standing.doubt();
-                    let bar = ledger.standing(&shared.scope).await.ok().and_then(|verdict| verdict.bar);
+                    judge.standing.doubt();
+                    let bar = ledger.standing(Some(&shared.scope)).await.ok().and_then(|verdict| verdict.bar);
                     if matches!(bar, Some(Bar::Removed | Bar::Suspended)) {
-                        flights.pulse.barred(ticket);
+                        judge.pulse.excused(ticket);
                     }
                     // After the removal no block can execute the bundle, and the barrier shows all before.
                     let is_final =
@@ -60,8 +59,8 @@ pub(super) async fn deliver<L: Ledger>(
                 }
                 Fate::Refused(error) => {
                     if error == Error::Throttled {
-                        shared.standing.doubt();
-                        flights.pulse.barred(ticket);
+                        judge.standing.doubt();
+                        judge.pulse.excused(ticket);
                     }
                     fail(error);
                 }

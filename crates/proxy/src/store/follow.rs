@@ -43,7 +43,7 @@ pub(super) async fn follow(shared: Arc<Shared>, ledger: impl Ledger) -> String {
                 Err(why) => {
                     tracing::warn!(
                         "the download has failed, and begins again: {why}{}",
-                        shared.flights.pulse.remark()
+                        shared.judge.pulse.remark()
                     );
                 }
             }
@@ -72,7 +72,7 @@ pub(super) async fn follow(shared: Arc<Shared>, ledger: impl Ledger) -> String {
 pub(super) async fn download(shared: &Shared, ledger: &impl Ledger, least: u64) -> Result<State, String> {
     let mut age = shared.facts.window.max(1);
     loop {
-        let not_before = least.max(shared.proven.borrow().saturating_sub(age));
+        let not_before = least.max(shared.judge.proven.borrow().saturating_sub(age));
         match ledger.download(not_before).await {
             Err(_) if not_before > least => age = age.saturating_mul(4),
             last => return last,
@@ -85,7 +85,7 @@ pub(super) async fn follow_up_to(shared: &Shared, ledger: &impl Ledger, last: u6
     let mut height = shared.applied.borrow().height;
     let mut feed = ledger.follow(height + 1);
     let mut patience = Patience::new(shared.facts.gateways);
-    let mut proven = shared.proven.subscribe();
+    let mut proven = shared.judge.proven.subscribe();
     while height < last {
         let now = Instant::now();
         let deadline = patience.deadline(height, *proven.borrow_and_update(), now);
@@ -147,7 +147,8 @@ fn apply(shared: &Shared, block: Block) -> Result<(), String> {
                 shared.timers.set(lease, written.after.lease(lease).as_ref());
             }
         }
-        shared.flights.answer(id, results.into_iter().map(|(_, result)| result), &shared.queue);
+        let results = results.into_iter().map(|(_, result)| result);
+        shared.flights.answer(id, results, &shared.queue, &shared.judge.pulse);
     }
     shared.applied.send_replace(Point { height: block.height, head: shared.mirror.latest().head() });
     if let Some(record) = record {

@@ -1,14 +1,13 @@
 //! The [`Ledger`] behind the gateways of a [`Client`].
 
-use super::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms};
-use super::standing::{Bar, Verdict};
-use super::{Error, StartError, Store, survey};
-use quorate_client::{Blocks, Client, ClientError, Denial, Outcome, transaction_id};
-use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head};
-use quorate_types::roles::{Allowance, KeyRange, Rights, RoleKey};
+use super::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms, Unsigned};
+use super::{Error, StartError, Store};
+use crate::judge::Source;
+use quorate_client::{Blocks, Client, ClientError, Denial, Outcome, SignFault, transaction_id};
+use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head, max_payload};
+use quorate_types::roles::{KeyRange, Rights, RoleKey};
 use quorate_types::{
-    ErrorCode, LedgerTime, Seq, Signature, SignedTransaction, StateKey, Transaction, TransactionId,
-    TransactionResult, raise, rules,
+    ErrorCode, Seq, SignedTransaction, StateKey, Transaction, TransactionId, TransactionResult, raise, rules,
 };
 use std::time::Duration;
 
@@ -59,14 +58,13 @@ impl Ledger for Client {
     fn facts(&self) -> Facts {
         let trust = self.trust();
         let parameters = &trust.genesis().parameters;
-        let around_payload = Transaction::FIXED_BYTES + APP.len() + Signature::LEN;
         Facts {
             cluster_id: trust.ledger().0.first_chunk().copied().map_or(0, u64::from_be_bytes),
-            max_payload: (parameters.max_transaction_bytes as usize).saturating_sub(around_payload),
+            max_payload: max_payload(parameters.max_transaction_bytes),
             max_tx_bytes: parameters.max_transaction_bytes,
             window: parameters.window,
             gateways: self.gateways().len(),
-            has_key: self.public_key().is_some(),
+            has_key: self.has_key(),
         }
     }
 
@@ -95,49 +93,29 @@ impl Ledger for Client {
         self.blocks(from)
     }
 
-    async fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, SignedTransaction), String> {
-        let signed = self.sign_payload_async(APP, payload).await.map_err(|error| error.to_string())?;
+    async fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, SignedTransaction), Unsigned> {
+        let signed = self.sign_payload_async(APP, payload).await.map_err(|error| Unsigned {
+            why: error.to_string(),
+            // A bundle can also be late because other calls fill the signer's queue, which no trial shows.
+            is_signers_fault: error
+                .sign_error()
+                .is_some_and(|error| !matches!(error.fault, SignFault::Late(_))),
+        })?;
         Ok((transaction_id(&signed.transaction), signed))
     }
 
     async fn sign_again(
         &self,
         bundle: &SignedTransaction,
-    ) -> Result<(TransactionId, SignedTransaction), String> {
+    ) -> Result<(TransactionId, SignedTransaction), Unsigned> {
         self.sign_bundle(bundle.transaction.payload.clone()).await
-    }
-
-    async fn standing(&self, scope: &KeyRange) -> Result<Verdict, String> {
-        let Some(key) = self.public_key() else { return Ok(Verdict::default()) };
-        let mut registered = self.access().rights(key).await.map_err(|error| error.to_string())?;
-        // The time of an idle ledger stands still.
-        registered.time = registered.time.max(LedgerTime(survey::wall_ms().cast_unsigned()));
-        if !registered.may_send() {
-            let is_removed = registered.record.is_some_and(|record| record.removed);
-            return Ok(Verdict {
-                bar: Some(if is_removed { Bar::Removed } else { Bar::Suspended }),
-                budget: None,
-            });
-        }
-        let rights = self.access().since(registered.height.get()).client_rights(key).await;
-        let rights = rights.map_err(|error| error.to_string())?;
-        let bar = if rights.may(APP, Rights::Write, &scope.behind(ENTRY)) {
-            rights.allowance.as_ref().is_some_and(Allowance::is_exhausted).then_some(Bar::OverBudget)
-        } else {
-            Some(Bar::NoRight)
-        };
-        Ok(Verdict { bar, budget: rights.allowance.map(|limit| (limit.budget.0, limit.usage.bytes())) })
-    }
-
-    async fn survey(&self) -> Option<String> {
-        survey::survey(self).await
     }
 
     async fn send(&self, bundle: &SignedTransaction) -> Fate {
         let mut outcome = self.submit_within(bundle.clone(), Store::VALID_FOR).await;
         if matches!(outcome, Ok(Outcome::Refused { code: ErrorCode::Expired, .. })) {
             // The clock has jumped. With the right time, the client can prove the bundle void.
-            survey::survey(self).await;
+            self.survey(true).await;
             outcome = self.submit_within(bundle.clone(), Store::VALID_FOR).await;
         }
         match outcome {

@@ -1,9 +1,9 @@
 //! Ends the leases whose timers have run out.
 
 use super::ledger::Ledger;
-use super::standing::Verdict;
 use super::timers::{GRACE, Kind};
 use super::{Error, Shared, mutants, until};
+use crate::judge::Verdict;
 use quorate_types::coord::{Code, Ending, LeaseId, RULES, Request};
 use quorate_types::roles::KeyRange;
 use std::sync::Arc;
@@ -64,7 +64,7 @@ pub(super) async fn end_expired(shared: Arc<Shared>, ledger: impl Ledger, kind: 
         });
         let mut expired: Vec<_> = expired.collect();
         if kind == Kind::Narrower && !expired.is_empty() {
-            expired = affordable(&shared, expired, ledger.standing(&shared.scope).await.ok()).await;
+            expired = affordable(&shared, expired, ledger.standing(Some(&shared.scope)).await.ok()).await;
         }
         if !expired.is_empty() {
             revoke_all(&shared, expired, now).await;
@@ -110,7 +110,7 @@ async fn affordable(shared: &Shared, expired: Vec<Expired>, verdict: Option<Verd
 /// outage, a revocation would wait at the replicas, and end the lease before its holder could renew.
 async fn revoke_all(shared: &Arc<Shared>, expired: Vec<Expired>, due: Instant) {
     let begun = Instant::now();
-    if shared.standing.bar().is_some() {
+    if shared.judge.standing.bar().is_some() {
         return expired.iter().for_each(|lease| shared.timers.retry(lease.id, RETRY_PAUSE, false));
     }
     let proof = shared.prove_writes(due - GRACE).await;

@@ -1,11 +1,10 @@
 //! What the store needs from a ledger. Everything that a [`Ledger`] returns is verified.
 
 use super::Error;
-use super::standing::Verdict;
+use crate::judge::Source;
 use crate::mirror::Loading;
 use quorate_types::TransactionId;
 use quorate_types::coord::{CoordRules, Head, RULES};
-use quorate_types::roles::KeyRange;
 
 /// What does not change while the store runs.
 #[derive(Clone, Copy, Debug)]
@@ -88,7 +87,13 @@ pub(crate) enum Fate {
     Unknown,
 }
 
-pub(crate) trait Ledger: Clone + Send + Sync + 'static {
+/// Why a bundle has no signature.
+pub(crate) struct Unsigned {
+    pub(crate) why: String,
+    pub(crate) is_signers_fault: bool,
+}
+
+pub(crate) trait Ledger: Source + Clone + Send + 'static {
     type Feed: Feed;
     type Signed: Send + Sync + 'static;
 
@@ -108,19 +113,13 @@ pub(crate) trait Ledger: Clone + Send + Sync + 'static {
     fn sign_bundle(
         &self,
         payload: Vec<u8>,
-    ) -> impl Future<Output = Result<(TransactionId, Self::Signed), String>> + Send;
+    ) -> impl Future<Output = Result<(TransactionId, Self::Signed), Unsigned>> + Send;
 
     /// Signs the payload of a void bundle anew.
     fn sign_again(
         &self,
         bundle: &Self::Signed,
-    ) -> impl Future<Output = Result<(TransactionId, Self::Signed), String>> + Send;
-
-    /// Whether the key may write all of `scope` now, and what is left of its budget.
-    fn standing(&self, scope: &KeyRange) -> impl Future<Output = Result<Verdict, String>> + Send;
-
-    /// Why gateways think that the ledger cannot commit, if they do. This alone has no proof.
-    fn survey(&self) -> impl Future<Output = Option<String>> + Send;
+    ) -> impl Future<Output = Result<(TransactionId, Self::Signed), Unsigned>> + Send;
 
     fn send(&self, bundle: &Self::Signed) -> impl Future<Output = Fate> + Send;
 

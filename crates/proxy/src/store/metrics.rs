@@ -45,7 +45,7 @@ pub(super) fn render(shared: &Shared, is_healthy: bool) -> String {
         registry.register(name, help, counter.clone());
     }
     let head = shared.mirror.latest().head();
-    let (applied, proven) = (shared.applied.borrow().height, *shared.proven.borrow());
+    let (applied, proven) = (shared.applied.borrow().height, *shared.judge.proven.borrow());
     let quorum = *shared.quorum.borrow();
     for (name, help, value) in [
         ("healthy", "1 if /health passes", u64::from(is_healthy)),

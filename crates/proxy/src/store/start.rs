@@ -23,7 +23,7 @@ pub(super) async fn begin(
         None => None,
     };
     let current = ledger.current().await.map_err(StartError::Ledger)?;
-    shared.note_proven(current.height);
+    shared.judge.note_proven(current.height);
     if let Some(Loaded { height, .. }) = loaded {
         let Err(why) = resume(shared, ledger, height, current).await else { return Ok(()) };
         tracing::warn!("the proxy starts without the history in its cache: {why}");

@@ -137,7 +137,10 @@ impl Running {
             }));
         }
         if let Some(address) = &protocols.http {
-            let service = service.insert(http::Service::start(client).await?);
+            let service = service.insert(match &store {
+                Some(store) => http::Service::beside(store, client),
+                None => http::Service::start(client).await?,
+            });
             served.push((HTTP, address, service.router(ports.etcd.users.clone())));
         }
         let (health, mut addresses) = (Health::default(), Vec::new());

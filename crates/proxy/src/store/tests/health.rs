@@ -1,8 +1,8 @@
 //! Health means that writes commit, and that the key may make them.
 
 use super::leases::{grant, lives};
-use super::{eventually, metric, put};
-use crate::store::standing::Bar;
+use super::{MOMENT, eventually, metric, put};
+use crate::judge::Bar;
 use crate::testing::Memory;
 use crate::{Error, Store};
 use quorate_types::coord::{Code, Request};
@@ -27,6 +27,7 @@ async fn an_idle_proxy_signs_nothing() {
     let store = memory.store().await;
     sleep(HOUR).await;
     assert_eq!((store.health(), memory.signed(), metric(&store, "healthy")), (Ok(()), 0, 1));
+    assert_eq!(memory.trials(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -167,4 +168,102 @@ async fn a_bundle_that_is_proven_void_is_signed_again() {
     memory.switch(|now| now.hold_bundles = false);
     eventually(|| store.health().is_ok()).await;
     assert!(store.current().await.unwrap().item(b"late").is_none(), "its caller has left");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_signature_fails_the_health_check_until_a_trial_that_sends_nothing() {
+    for is_bundle in [true, false] {
+        let memory = Memory::new();
+        let store = memory.store().await;
+        memory.switch(|now| now.signs_up_to = Some(0));
+        if is_bundle {
+            assert_eq!(store.write(put("a", "1")).await.err(), Some(Error::Unsigned));
+        } else {
+            memory.sign(100).unwrap_err();
+        }
+        sleep(MOMENT).await;
+        assert_eq!((metric(&store, "healthy"), metric(&store, "quorum")), (0, 1));
+        sleep(7 * SECOND).await;
+        assert_eq!(store.health(), Err("the proxy cannot sign: the agent refuses".to_owned()));
+        assert_eq!(metric(&store, "quorum"), 0, "holders hear that they cannot renew");
+
+        memory.switch(|now| now.signs_up_to = None);
+        eventually(|| store.health().is_ok() && *store.quorum().borrow()).await;
+        let trials = memory.trials();
+        sleep(60 * SECOND).await;
+        assert_eq!((store.health(), memory.signed(), memory.trials()), (Ok(()), 0, trials));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signer_that_hangs_fails_the_health_check() {
+    let memory = Memory::new();
+    let store = memory.store().await;
+    memory.switch(|now| (now.signs_up_to, now.hold_trials) = (Some(0), true));
+    memory.sign(100).unwrap_err();
+    eventually(|| store.health().is_err_and(|why| why.contains("the agent"))).await;
+    memory.switch(|now| (now.signs_up_to, now.hold_trials) = (None, false));
+    eventually(|| store.health().is_ok()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_lease_ends_just_after_the_signer_is_back() {
+    let (memory, store) = with_lease().await;
+    memory.switch(|now| now.signs_up_to = Some(0));
+    assert_eq!(store.renew(1).await, Err(Error::Unsigned));
+    sleep(30 * SECOND).await;
+    memory.switch(|now| now.signs_up_to = None);
+    sleep(SECOND).await;
+    assert!(store.renew(1).await.is_ok());
+    eventually(|| !lives(&store, 1)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bundle_between_two_failed_trials_does_not_hide_the_signers_outage() {
+    let memory = Memory::new();
+    let store = memory.store().await;
+    memory.switch(|now| now.signs_up_to = Some(0));
+    memory.sign(100).unwrap_err();
+    sleep(20 * SECOND).await;
+    memory.switch(|now| now.signs_up_to = None);
+    store.write(put("a", "1")).await.unwrap();
+    memory.switch(|now| now.signs_up_to = Some(0));
+    sleep(20 * SECOND).await;
+    assert!(!*store.quorum().borrow() && memory.trials() < 12, "{}", memory.trials());
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_the_signer_or_the_ledger_refuses_cost_no_health() {
+    let memory = Memory::new();
+    let store = memory.store().await;
+    let (quorum, denied) = (store.quorum(), Error::Refused(Code::Denied));
+    memory.switch(|now| (now.signs_up_to, now.failure) = (Some(10_000), Some(denied)));
+    for (length, error) in [(20_000, Error::Unsigned), (1, denied)] {
+        for _ in 0..100 {
+            assert_eq!(store.write(put("a", vec![0; length])).await.err(), Some(error));
+            sleep(MOMENT).await;
+            assert_eq!(store.health(), Ok(()));
+        }
+    }
+    assert!(!quorum.has_changed().unwrap());
+    assert!((1..50).contains(&memory.trials()), "{}", memory.trials());
+    assert_eq!(metric(&store, "probes_total"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_ledger_is_named_only_once_the_own_one_fails() {
+    for has_key in [true, false] {
+        let mut memory = Memory::new();
+        memory.facts.has_key = has_key;
+        let store = memory.store().await;
+        memory.switch(|now| now.other_ledger = true);
+        sleep(60 * SECOND).await;
+        assert_eq!(store.health(), Ok(()), "gateways may lie");
+        memory.switch(|now| now.no_quorum = true);
+        eventually(|| store.health().is_err_and(|why| why.contains("the new genesis"))).await;
+        memory.switch(|now| now.other_ledger = false);
+        eventually(|| store.health().is_err_and(|why| why.contains("cannot be proven current"))).await;
+        memory.switch(|now| now.no_quorum = false);
+        eventually(|| store.health().is_ok()).await;
+    }
 }

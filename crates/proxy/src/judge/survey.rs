@@ -1,5 +1,5 @@
 //! What the gateways say about themselves: whether they can commit, and what time it is. Nothing
-//! here has a proof, so it only starts probes and dates bundles.
+//! here has a proof, so it only starts probes, explains outages and dates bundles.
 
 use quorate_client::Client;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,8 +12,17 @@ const MAX_SURVEY_MS: i64 = 4_000;
 /// How much of a gateway's text the proxy repeats.
 const MAX_TEXT_CHARS: usize = 120;
 
-/// Lets `client` sign by the gateways' time. Returns the trouble that they report, if any.
-pub(super) async fn survey(client: &Client) -> Option<String> {
+/// Why gateways think that the ledger cannot commit.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum Trouble {
+    #[error("{0} serves another ledger (Q0303); after a reopening, restart the proxy with the new genesis")]
+    OtherLedger(String),
+    #[error("{0}")]
+    NotReady(String),
+}
+
+/// See [`super::Source::survey`].
+pub(super) async fn survey(client: &Client, sets_clock: bool) -> Option<Trouble> {
     let (asked_ms, begun) = (wall_ms(), Instant::now());
     let answers = client.status().await;
     let took_ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
@@ -22,16 +31,15 @@ pub(super) async fn survey(client: &Client) -> Option<String> {
     let statuses: Vec<_> =
         answers.into_iter().filter_map(|(url, answer)| Some((url, answer.ok()?))).collect();
 
-    if statuses.iter().all(|(_, status)| status.ledger_id != trust.ledger().0) {
-        let (url, _) = statuses.first()?;
-        return Some(format!(
-            "{url} serves another ledger (Q0303); after a reopening, restart the proxy with the new genesis"
-        ));
+    // A member that was left out of a reopening may still serve the old ledger.
+    let others = Vec::from_iter(statuses.iter().filter(|(_, status)| status.ledger_id != trust.ledger().0));
+    if 2 * others.len() > statuses.len() {
+        return Some(Trouble::OtherLedger(others[0].0.clone()));
     }
 
     let clocks = statuses.iter().map(|(_, status)| i64::try_from(status.wall_ms).unwrap_or(i64::MAX));
     let witnesses = gateways.min(2 * usize::from(members.quorums().faults()) + 1);
-    if let Some(ahead_ms) = clocks_ahead(clocks.collect(), witnesses, asked_ms, took_ms) {
+    if sets_clock && let Some(ahead_ms) = clocks_ahead(clocks.collect(), witnesses, asked_ms, took_ms) {
         client.set_clock_ahead_ms(ahead_ms);
     }
 
@@ -39,7 +47,7 @@ pub(super) async fn survey(client: &Client) -> Option<String> {
     let needed = if members.is_pair() { 1 } else { members.quorums().strong() };
     let (url, status) = statuses.iter().find(|(_, status)| ready < needed && !status.not_ready.is_empty())?;
     let text: String = status.not_ready.chars().filter(|c| !c.is_control()).take(MAX_TEXT_CHARS).collect();
-    Some(format!("{url} says: {text}"))
+    Some(Trouble::NotReady(format!("{url} says: {text}")))
 }
 
 pub(super) fn wall_ms() -> i64 {

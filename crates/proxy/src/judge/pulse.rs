@@ -1,13 +1,11 @@
-//! Whether this proxy's bundles commit.
+//! Whether this proxy's writes commit.
 //!
-//! Reads say nothing about that, since a replica answers them without its peers. The clients' own
-//! writes are the evidence. Where there are none, the proxy sends a *probe*: an empty txn, which
-//! needs no right and makes no revision. Probes cost blocks and budget, so each needs a reason.
+//! Reads say nothing about that, since a replica answers them without its peers. A store's bundles
+//! are the evidence. Where there are none, the proxy sends a *probe*: an empty transaction, which
+//! needs no right. Probes cost blocks and budget, so each needs a reason.
 
-use super::ledger::Ledger;
-use super::{Error, Shared, until};
-use quorate_types::coord::{Request, Txn};
-use std::sync::Arc;
+use super::{Judge, Source, Trouble, Work};
+use crate::{lock, until};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -27,12 +25,12 @@ const CALM: Duration = Duration::from_secs(60);
 
 /// When a bundle was signed, and how many were before it.
 #[derive(Clone, Copy)]
-pub(super) struct Ticket {
+pub(crate) struct Ticket {
     number: u64,
     signed: Instant,
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 struct Record {
     /// How many bundles were signed.
     signed: u64,
@@ -43,7 +41,7 @@ struct Record {
     /// Since when a bundle has been waiting, without any answer in between.
     waiting: Option<Instant>,
     /// The trouble that gateways report. They give no proof.
-    trouble: Option<String>,
+    trouble: Option<Trouble>,
 }
 
 impl Record {
@@ -59,12 +57,12 @@ impl Record {
     }
 }
 
-#[derive(Default)]
-pub(super) struct Pulse(watch::Sender<Record>);
+#[derive(Debug, Default)]
+pub(crate) struct Pulse(watch::Sender<Record>);
 
 impl Pulse {
-    pub(super) fn signed(&self) -> Ticket {
-        let mut ticket = Ticket { number: 0, signed: Instant::now() };
+    pub(crate) fn signed(&self, signed: Instant) -> Ticket {
+        let mut ticket = Ticket { number: 0, signed };
         self.0.send_modify(|record| {
             ticket.number = record.signed;
             record.signed += 1;
@@ -74,16 +72,21 @@ impl Pulse {
     }
 
     /// Notes that a block has the bundle, whatever its result.
-    pub(super) fn committed(&self, ticket: Ticket) {
+    pub(crate) fn committed(&self, ticket: Ticket) {
         self.0.send_modify(|record| {
             record.settle(ticket);
             record.proof = record.proof.max(Some(ticket.signed));
         });
     }
 
-    /// Notes that the ledger bars the proxy's key. That is no outage.
-    pub(super) fn barred(&self, ticket: Ticket) {
+    /// Notes that the key or its signer has kept the bundle back. That is no outage of the ledger.
+    pub(crate) fn excused(&self, ticket: Ticket) {
         self.0.send_modify(|record| record.settle(ticket));
+    }
+
+    /// Waits until a bundle has committed that was signed at `since` or later.
+    pub(crate) async fn proven(&self, since: Instant) {
+        until(&self.0, |record| record.proof >= Some(since)).await;
     }
 
     /// Waits until writes have stalled. Returns when the wait for them began.
@@ -115,80 +118,55 @@ impl Pulse {
         self.0.borrow().waiting.filter(|since| since.elapsed() >= STALL)
     }
 
-    pub(super) fn why_stalled(&self) -> Option<String> {
-        let seconds = self.overdue_since()?.elapsed().as_secs();
-        Some(format!(
-            "no write has committed for {seconds} s{}; to see the cause: quorate why",
-            self.remark()
-        ))
+    pub(super) fn is_waiting(&self) -> bool {
+        self.0.borrow().waiting.is_some()
+    }
+
+    pub(super) fn trouble(&self) -> Option<Trouble> {
+        self.0.borrow().trouble.clone()
     }
 
     /// The trouble that gateways report, in brackets.
-    pub(super) fn remark(&self) -> String {
-        self.0.borrow().trouble.as_ref().map(|why| format!(" ({why})")).unwrap_or_default()
+    pub(crate) fn remark(&self) -> String {
+        self.trouble().map(|why| format!(" ({why})")).unwrap_or_default()
     }
 }
 
-impl Shared {
-    /// Waits until a bundle has committed that was signed at `since` or later. Probes if need be.
-    ///
-    /// # Errors
-    /// Why the probe has failed.
-    pub(super) async fn prove_writes(&self, since: Instant) -> Result<(), Error> {
-        let probe = async {
-            self.metrics.probes.inc();
-            self.write(&Request::Txn(Txn::default())).await
-        };
-        tokio::select! {
-            biased;
-            _ = until(&self.flights.pulse.0, |record| record.proof >= Some(since)) => Ok(()),
-            written = probe => match written {
-                // Only a block can refuse a request.
-                Ok(_) | Err(Error::Refused(_) | Error::OverBudget) if !self.standing.lacks_key() => Ok(()),
-                result => result.map(drop),
-            },
-        }
-    }
-}
-
-/// Probes while the last bundle is lost. Otherwise an idle proxy would never see an outage end.
-pub(super) async fn probe_after_losses(shared: Arc<Shared>) -> String {
-    let pulse = &shared.flights.pulse;
-    loop {
-        until(&pulse.0, |record| record.waiting.is_some()).await;
-        sleep(PROBE_PAUSE).await;
-        // While reads fail too, probes would only use up numbers.
-        if pulse.0.borrow().waiting.is_some() && shared.flights.is_empty() {
-            shared.barrier().await;
-            let _ = shared.prove_writes(Instant::now()).await;
-        }
-    }
-}
-
-/// Asks the gateways how they are, and probes if they report trouble.
-pub(super) async fn heed_gateways(shared: Arc<Shared>, ledger: impl Ledger) -> String {
-    let pulse = &shared.flights.pulse;
-    let survey = async {
+impl Judge {
+    /// Probes while the last bundle is lost. Otherwise an idle proxy would never see an outage end.
+    pub(super) async fn probe_after_losses(&self, work: &impl Work) {
         loop {
-            let trouble = ledger.survey().await;
-            pulse.0.send_modify(|record| record.trouble = trouble);
+            until(&self.pulse.0, |record| record.waiting.is_some()).await;
+            sleep(PROBE_PAUSE).await;
+            let can_sign = lock(&self.findings).signer.is_none();
+            if can_sign && self.pulse.is_waiting() && !work.is_writing() {
+                // While reads fail too, probes would only use up numbers.
+                work.read().await;
+                work.probe(Instant::now()).await;
+            }
+        }
+    }
+
+    /// Asks the gateways how they are.
+    pub(super) async fn watch_gateways(&self, source: &impl Source, sets_clock: bool) {
+        loop {
+            let trouble = source.survey(sets_clock).await;
+            self.change(|_| self.pulse.0.send_modify(|record| record.trouble = trouble));
             sleep(SURVEY_PAUSE).await;
         }
-    };
-    let probe = async {
+    }
+
+    /// Probes if gateways report trouble.
+    pub(super) async fn probe_after_reports(&self, work: &impl Work) {
         let mut truce = SURVEY_PAUSE;
         loop {
             let calm = Instant::now();
-            until(&pulse.0, |record| record.trouble.is_some() && record.waiting.is_none()).await;
+            until(&self.pulse.0, |record| record.trouble.is_some() && record.waiting.is_none()).await;
             let begun = Instant::now();
-            let _ = shared.prove_writes(begun).await;
+            work.probe(begun).await;
             let is_false_alarm = begun.elapsed() < STALL && begun - calm < CALM;
             truce = if is_false_alarm { MAX_TRUCE.min(2 * truce) } else { SURVEY_PAUSE };
             sleep(truce).await;
         }
-    };
-    tokio::select! {
-        never = survey => never,
-        never = probe => never,
     }
 }

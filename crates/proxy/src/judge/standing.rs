@@ -1,9 +1,7 @@
 //! Whether the ledger lets the proxy's key write. Proven reads show that, and cost no budget.
 
-use super::Shared;
-use super::ledger::Ledger;
+use super::{Judge, Source, Work};
 use quorate_types::roles::KeyRange;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -28,7 +26,7 @@ pub(crate) enum Bar {
 }
 
 impl Bar {
-    pub(super) fn explain(self, scope: &KeyRange) -> String {
+    pub(super) fn explain(self, scope: Option<&KeyRange>) -> String {
         match self {
             Self::Removed => {
                 "operators have removed the proxy's key; restart it with another: --key FILE".into()
@@ -39,9 +37,10 @@ impl Bar {
             }
             Self::NoRight => format!(
                 "the proxy's key may no longer write its scope; ask an operator for the right: quorate role \
-                 allow ROLE write '{scope}' --app coord"
+                 allow ROLE write '{}' --app coord",
+                scope.unwrap_or(&KeyRange::ALL)
             ),
-            Self::OverBudget => super::Error::OverBudget.to_string(),
+            Self::OverBudget => crate::Error::OverBudget.to_string(),
         }
     }
 }
@@ -54,28 +53,28 @@ pub(crate) struct Verdict {
     pub(crate) budget: Option<(u64, u64)>,
 }
 
-#[derive(Default)]
-pub(super) struct Standing {
+#[derive(Debug, Default)]
+pub(crate) struct Standing {
     bar: watch::Sender<Option<Bar>>,
     wanted: Notify,
 }
 
 impl Standing {
-    pub(super) fn bar(&self) -> Option<Bar> {
+    pub(crate) fn bar(&self) -> Option<Bar> {
         *self.bar.borrow()
     }
 
-    pub(super) fn lacks_key(&self) -> bool {
+    pub(crate) fn lacks_key(&self) -> bool {
         matches!(self.bar(), Some(Bar::Removed | Bar::Suspended))
     }
 
     /// Asks for a read soon.
-    pub(super) fn doubt(&self) {
+    pub(crate) fn doubt(&self) {
         self.wanted.notify_one();
     }
 
     /// Whether a write is pointless. Reads again first, since operators may just have unfrozen the key.
-    pub(super) async fn refuses_writes(&self) -> bool {
+    pub(crate) async fn refuses_writes(&self) -> bool {
         if self.bar() == Some(Bar::Suspended) {
             let mut verdicts = self.bar.subscribe();
             // The first read may have begun before this call.
@@ -88,33 +87,28 @@ impl Standing {
     }
 }
 
-/// Reads the key's standing for as long as the store runs.
-pub(super) async fn watch_key(shared: Arc<Shared>, ledger: impl Ledger) -> String {
-    let standing = &shared.standing;
-    loop {
-        let (height, begun) = (*shared.proven.borrow(), Instant::now());
-        let verdict = ledger.standing(&shared.scope).await;
-        match &verdict {
-            Ok(Verdict { bar, .. }) => {
-                if *bar != standing.bar() {
-                    match bar {
-                        Some(bar) => tracing::warn!("{}", bar.explain(&shared.scope)),
-                        None => {
-                            shared.timers.reprieve(&shared.mirror);
-                            tracing::info!("the proxy's key may write again");
-                        }
+impl Judge {
+    pub(super) async fn watch_key(&self, source: &impl Source, work: &impl Work) {
+        let standing = &self.standing;
+        loop {
+            let (height, begun) = (*self.proven.borrow(), Instant::now());
+            let verdict = source.standing(self.scope.as_ref()).await;
+            match &verdict {
+                Ok(Verdict { bar, .. }) => {
+                    if bar.is_none() && standing.bar().is_some() {
+                        work.note_lifted_bar();
                     }
+                    self.change(|_| _ = standing.bar.send_replace(*bar));
                 }
-                standing.bar.send_replace(*bar);
+                Err(why) => tracing::debug!("the rights of the proxy's key cannot be read: {why}"),
             }
-            Err(why) => tracing::debug!("the rights of the proxy's key cannot be read: {why}"),
+            let is_settled = verdict.is_ok_and(|verdict| verdict.bar.is_none());
+            sleep(MIN_PAUSE).await;
+            while timeout(PAUSE, standing.wanted.notified()).await.is_err()
+                && is_settled
+                && *self.proven.borrow() == height
+                && begun.elapsed() < IDLE_PAUSE
+            {}
         }
-        let is_settled = verdict.is_ok_and(|verdict| verdict.bar.is_none());
-        sleep(MIN_PAUSE).await;
-        while timeout(PAUSE, standing.wanted.notified()).await.is_err()
-            && is_settled
-            && *shared.proven.borrow() == height
-            && begun.elapsed() < IDLE_PAUSE
-        {}
     }
 }
