@@ -15,7 +15,7 @@ use quorate_client::{
 };
 use quorate_types::{governance, operation};
 use serde::{Deserialize, Serialize};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use utoipa::ToSchema;
 
 /// Give `operations`, or else `app` and `request`.
@@ -193,8 +193,7 @@ async fn decide(client: &Client, signed: SignedTransaction) -> Result<Decided, C
         return Ok(Rejected { id: transaction_id(&signed.transaction), code });
     }
     // Gateways may refuse for ever, as they do for a revoked key. Then only the expiry makes that final.
-    let is_over =
-        UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_millis() > signed.transaction.valid_until.0.into());
+    let is_over = quorate_system::wall_ms() > signed.transaction.valid_until.0;
     if is_over
         && matches!(outcome, Refused { .. })
         && let Ok(expiry) = client.expiry(&signed).await

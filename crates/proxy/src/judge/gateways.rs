@@ -15,7 +15,7 @@ impl Source for Client {
         let Some(key) = self.public_key() else { return Ok(Verdict::default()) };
         let mut registered = self.access().rights(key).await.map_err(|error| error.to_string())?;
         // The time of an idle ledger stands still.
-        registered.time = registered.time.max(LedgerTime(survey::wall_ms().cast_unsigned()));
+        registered.time = registered.time.max(LedgerTime(quorate_system::wall_ms()));
         if !registered.may_send() {
             let is_removed = registered.record.is_some_and(|record| record.removed);
             return Ok(Verdict {

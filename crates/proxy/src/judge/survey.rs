@@ -2,7 +2,7 @@
 //! here has a proof, so it only starts probes, explains outages and dates bundles.
 
 use quorate_client::Client;
-use std::time::{SystemTime, UNIX_EPOCH};
+use quorate_system::wall_ms;
 use tokio::time::Instant;
 
 /// A clock that is this close to the gateways' clocks counts as right.
@@ -23,7 +23,7 @@ pub(crate) enum Trouble {
 
 /// See [`super::Source::survey`].
 pub(super) async fn survey(client: &Client, sets_clock: bool) -> Option<Trouble> {
-    let (asked_ms, begun) = (wall_ms(), Instant::now());
+    let (asked_ms, begun) = (wall_ms().cast_signed(), Instant::now());
     let answers = client.status().await;
     let took_ms = i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX);
     let trust = client.trust();
@@ -48,11 +48,6 @@ pub(super) async fn survey(client: &Client, sets_clock: bool) -> Option<Trouble>
     let (url, status) = statuses.iter().find(|(_, status)| ready < needed && !status.not_ready.is_empty())?;
     let text: String = status.not_ready.chars().filter(|c| !c.is_control()).take(MAX_TEXT_CHARS).collect();
     Some(Trouble::NotReady(format!("{url} says: {text}")))
-}
-
-pub(super) fn wall_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// How far the median of `clocks` is ahead of this machine's clock. They were read within `took_ms`
