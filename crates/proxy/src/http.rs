@@ -12,6 +12,7 @@ mod metrics;
 mod operations;
 mod problem;
 mod reads;
+mod sealing;
 mod verify;
 mod watch;
 mod writes;
@@ -23,6 +24,7 @@ use axum::http::{Method, StatusCode, Uri};
 use axum::middleware::from_fn_with_state;
 use axum::routing::get;
 use problem::Problem;
+use quorate_client::sealed::ReaderKey;
 use quorate_client::{Client, ClientError, SessionPool};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -36,7 +38,10 @@ pub const PREFIX: &str = "/verified/v1";
 const MAX_BODY_BYTES: usize = 256 << 20;
 /// How many lists and queries run at a time. Each gets an answer from every member.
 const MAX_AGREEING: usize = 48;
+/// How many proofs are verified, or values opened, at a time.
 const MAX_VERIFYING: usize = 2;
+/// How many values are sealed at a time. Each may need a current read for each reader.
+const MAX_SEALING: usize = 8;
 const MAX_WATCHES: usize = 1_024;
 /// How many watches catch up at a time. A gateway has 256 subscriptions for all its clients.
 const MAX_BEHIND: usize = 64;
@@ -48,6 +53,7 @@ pub struct Service(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     client: Client,
+    reader_keys: Vec<ReaderKey>,
     sessions: SessionPool,
     judge: Arc<Judge>,
     _judging: Arc<AbortOnDrop>,
@@ -55,36 +61,44 @@ struct Shared {
     bodies: Arc<Semaphore>,
     agreeing: Semaphore,
     verifying: Arc<Semaphore>,
+    sealing: Semaphore,
     watches: Arc<Semaphore>,
     behind: Arc<Semaphore>,
 }
 
 impl Service {
-    /// Serves the ledger of `client`, with its key. Succeeds even while no quorum answers.
+    /// Serves the ledger of `client`, with its key. Succeeds even while no quorum answers. Whoever reaches
+    /// the routes can open what is sealed for `reader_keys`.
     ///
     /// # Errors
     /// If the ledger is private, and refuses the client's key.
-    pub async fn start(client: Client) -> Result<Self, ClientError> {
+    pub async fn start(client: Client, reader_keys: Vec<ReaderKey>) -> Result<Self, ClientError> {
         let judge = direct::start_judge(&client).await?;
-        Ok(Self::new(client, judge))
+        Ok(Self::new(client, reader_keys, judge))
     }
 
     /// Like [`Service::start`], for a proxy whose `store` was started with the same `client`. Both then have
     /// one health, which is checked and logged once.
-    pub fn beside(store: &Store, client: Client) -> Self {
-        Self::new(client, store.judge())
+    pub fn beside(store: &Store, client: Client, reader_keys: Vec<ReaderKey>) -> Self {
+        Self::new(client, reader_keys, store.judge())
     }
 
-    fn new(client: Client, (judge, judging): (Arc<Judge>, Arc<AbortOnDrop>)) -> Self {
+    fn new(
+        client: Client,
+        reader_keys: Vec<ReaderKey>,
+        (judge, judging): (Arc<Judge>, Arc<AbortOnDrop>),
+    ) -> Self {
         Self(Arc::new(Shared {
             judge,
             _judging: judging,
             requests: metrics::Requests::default(),
             sessions: client.session_pool(),
             client,
+            reader_keys,
             bodies: Arc::new(Semaphore::new(MAX_BODY_BYTES)),
             agreeing: Semaphore::new(MAX_AGREEING),
             verifying: Arc::new(Semaphore::new(MAX_VERIFYING)),
+            sealing: Semaphore::new(MAX_SEALING),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             behind: Arc::new(Semaphore::new(MAX_BEHIND)),
         }))
@@ -108,7 +122,7 @@ impl Service {
                 Problem::plain(StatusCode::METHOD_NOT_ALLOWED, format!("call {} with {other}", uri.path()))
             })
             .fallback(async || {
-                let routes = "sign, submit, get, list, query, watch, verify and openapi.json";
+                let routes = "sign, submit, get, list, query, watch, verify, seal, open and openapi.json";
                 Problem::plain(StatusCode::NOT_FOUND, format!("the routes are below {PREFIX}/: {routes}"))
             })
             .with_state(self.clone())
@@ -123,6 +137,8 @@ fn calls() -> OpenApiRouter<Service> {
         .routes(routes!(reads::list))
         .routes(routes!(reads::query))
         .routes(routes!(watch::watch))
-        .routes(routes!(verify::verify));
+        .routes(routes!(verify::verify))
+        .routes(routes!(sealing::seal))
+        .routes(routes!(sealing::open));
     OpenApiRouter::new().nest(PREFIX, calls)
 }

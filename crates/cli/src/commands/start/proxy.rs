@@ -11,11 +11,13 @@ use crate::runtime;
 use crate::schema::{Document, Schema};
 use axum::Router;
 use clap::{ArgGroup, Args};
+use quorate_client::sealed::ReaderKey;
 use quorate_proxy::{Address, Health, Options, StartError, Store, consul, etcd, http, kubernetes, receipts};
 use quorate_types::ErrorCode;
 use quorate_types::roles::KeyRange;
 use serde::Serialize;
 use serde_json::Value;
+use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
 use utoipa::ToSchema;
 
@@ -27,6 +29,10 @@ pub(crate) struct Proxy {
     protocols: Protocols,
     #[command(flatten)]
     ports: ports::PortOptions,
+    /// Let the clients of --http open sealed values with the reader key in this file. Repeat the option for
+    /// earlier keys
+    #[arg(long, value_name = "FILE", requires = "http")]
+    open: Vec<PathBuf>,
     /// The keys that this proxy's leases may hold: KEY, PREFIX* or FROM..TO
     #[arg(long, value_name = "RANGE", default_value = "*", value_parser = KeyRange::parse)]
     scope: KeyRange,
@@ -112,6 +118,7 @@ pub(super) struct Settings {
     options: Options,
     keeps_cache: bool,
     ports: Ports,
+    reader_keys: Vec<ReaderKey>,
 }
 
 /// A proxy that serves on the runtime that started it.
@@ -124,7 +131,7 @@ pub(super) struct Running {
 impl Running {
     /// Returns once the mirror, if there is one, is current and all addresses are open.
     pub(super) async fn start(context: &Context, protocols: &Protocols, settings: Settings) -> Result<Self> {
-        let Settings { options, keeps_cache, ports } = settings;
+        let Settings { options, keeps_cache, ports, reader_keys } = settings;
         let client = context.client_of_proxy().await?;
         let (mut store, mut service, mut cache, mut served) = (None, None, None, Vec::new());
         if protocols.mirrored().next().is_some() {
@@ -138,8 +145,8 @@ impl Running {
         }
         if let Some(address) = &protocols.http {
             let service = service.insert(match &store {
-                Some(store) => http::Service::beside(store, client),
-                None => http::Service::start(client).await?,
+                Some(store) => http::Service::beside(store, client, reader_keys),
+                None => http::Service::start(client, reader_keys).await?,
             });
             served.push((HTTP, address, service.router(ports.etcd.users.clone())));
         }
@@ -178,6 +185,9 @@ impl Running {
 
 pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
     quorate_system::raise_file_limit();
+    if let Some(address) = options.protocols.http.as_ref().filter(|_| !options.open.is_empty()) {
+        options.ports.check_opening(address)?;
+    }
     options.ports.check(context, &options.protocols)?;
     let log = tracing_subscriber::fmt().with_ansi(context.output.colours_stderr()).with_target(false);
     drop(log.with_writer(std::io::stderr).try_init());
@@ -195,10 +205,11 @@ pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
 
 async fn serve(context: &Context, proxy: &Proxy) -> Result<u8> {
     let history_bytes = proxy.history_mib.saturating_mul(1 << 20);
+    let reader_keys = proxy.open.iter().map(ReaderKey::read_file).collect::<Result<Vec<_>, _>>()?;
     let mut ports = proxy.ports.open().await?;
     ports.etcd.splits_deletes = proxy.split_deletes;
     let options = Options { scope: proxy.scope.clone(), history_bytes };
-    let settings = Settings { options, keeps_cache: !proxy.no_cache, ports };
+    let settings = Settings { options, keeps_cache: !proxy.no_cache, ports, reader_keys };
     let running = Running::start(context, &proxy.protocols, settings).await?;
     if !context.has_key() {
         context.output.note("warning: without --key, the proxy can only read");

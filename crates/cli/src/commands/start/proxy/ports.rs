@@ -98,6 +98,22 @@ impl PortOptions {
         Ok(())
     }
 
+    /// Refuses to open sealed values at `address` for strangers, or in plain over a network. `--shared` also
+    /// admits any `Host`, and so the names of web pages that resolve to this machine.
+    pub(super) fn check_opening(&self, address: &Address) -> Result {
+        let is_private = matches!(address, Address::Unix(_)) || (address.is_local() && !self.shared);
+        let is_guarded = self.tls_cert.is_some() && (self.tls_clients.is_some() || self.users.is_some());
+        if is_private || is_guarded {
+            return Ok(());
+        }
+        Err(usage(
+            "--open needs a port that only known clients can use".to_owned(),
+            "whoever reaches the port, or listens on the way, could read what is sealed for these keys",
+            "listen on unix:PATH, or on 127.0.0.1 without --shared; or add --tls-cert, with --tls-clients or \
+             --users",
+        ))
+    }
+
     /// Reads the files, follows their changes on this runtime, and opens the port for metrics.
     pub(super) async fn open(&self) -> Result<Ports> {
         let mut ports = Ports { is_shared: self.shared, ..Ports::default() };
