@@ -1,7 +1,8 @@
 // Command sealed seals, opens and verifies sealed values by docs/reference/formats.md, with the standard
-// library alone. tests/behaviour/test_sealed.py holds each SDK against it.
+// library alone. tests/behaviour/test_sealed.py holds each SDK against it. Only `write` leaves the sealing
+// to `quorate proxy --http`, as programs do.
 //
-//	sealed seal | open | verify
+//	sealed seal | open | verify | write
 //
 // It reads a request as JSON, and prints the result as JSON. If it refuses, its exit status is 1.
 package main
@@ -25,6 +26,9 @@ type request struct {
 	// To verify.
 	Genesis    genesis
 	Disclosure disclosure
+	// To write Value: the proxy's address, and the readers as it takes them.
+	Proxy string
+	Named []string
 }
 
 func run(command string) (any, error) {
@@ -41,8 +45,10 @@ func run(command string) (any, error) {
 		return open(r.place, r.Stored, r.Box, r.Secrets)
 	case "verify":
 		return r.Disclosure.verify(r.Genesis)
+	case "write":
+		return write(r.Proxy, r.place, r.Value, r.Named)
 	}
-	return nil, errors.New("usage: sealed seal | open | verify")
+	return nil, errors.New("usage: sealed seal | open | verify | write")
 }
 
 func main() {
