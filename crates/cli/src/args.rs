@@ -2,8 +2,11 @@
 
 mod environment;
 mod help;
+mod slips;
 mod style;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod unused;
 
 use crate::commands::Command;

@@ -32,16 +32,21 @@ pub(crate) fn given(argument: Option<OsString>, file: Option<&Path>) -> Result<V
     }
 }
 
-/// Whether `value` is probably a misspelled option rather than a value. A leading hyphen alone does
-/// not make `value` an option, because `-5` and `-----BEGIN` are legitimate values. Arguments after
-/// `--` never count as options.
+/// Whether `value` is probably a misspelled option rather than a value. Arguments after `--` never
+/// count as options.
 fn is_stray_option(value: &OsStr, mut arguments: impl Iterator<Item = OsString>) -> bool {
+    option_name(value).is_some() && !arguments.any(|argument| argument == "--")
+}
+
+/// The name of the option that `value` looks like. A leading hyphen alone does not make `value` an
+/// option, because `-5` and `-----BEGIN` are legitimate values.
+pub(crate) fn option_name(value: &OsStr) -> Option<&str> {
     let text = value.as_bytes();
     let name = text.strip_prefix(b"--").or_else(|| text.strip_prefix(b"-")).unwrap_or_default();
     let name = name.split(|byte| *byte == b'=').next().unwrap_or_default();
-    name.first().is_some_and(u8::is_ascii_alphabetic)
-        && name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-')
-        && !arguments.any(|argument| argument == "--")
+    let is_name = name.first().is_some_and(u8::is_ascii_alphabetic)
+        && name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'-');
+    std::str::from_utf8(name).ok().filter(|_| is_name)
 }
 
 /// Reads a value from a file, or from standard input if the path is `-`. If the file is too large

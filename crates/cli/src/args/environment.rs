@@ -1,6 +1,6 @@
 //! Parses the command line. Some options can also be set through environment variables.
 
-use super::{Cli, help, tables, unused};
+use super::{Cli, help, slips, tables, unused};
 use crate::output::Format;
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
@@ -44,7 +44,7 @@ impl Cli {
         without_empty_variables(Self::command().mut_args(named))
     }
 
-    fn read_from(arguments: impl Iterator<Item = OsString>) -> Result<Self, clap::Error> {
+    pub(super) fn read_from(arguments: impl Iterator<Item = OsString>) -> Result<Self, clap::Error> {
         let arguments: Vec<OsString> = arguments.collect();
         let mut command = Self::parser();
         let matches = command.try_get_matches_from_mut(&arguments).or_else(|error| {
@@ -57,6 +57,10 @@ impl Cli {
         cli.warnings = unused::warnings(&matches);
         if cli.global.output == Format::Csv {
             cli.refusal = tables::why_no_csv(&matches);
+        }
+        match slips::check(&command, &matches, &arguments) {
+            Ok(warnings) => cli.warnings.extend(warnings),
+            Err(failure) => cli.refusal = Some(failure),
         }
         if let [Some(first), Some(second)] = ENDPOINTS.map(value_of)
             && first != second

@@ -1,5 +1,6 @@
 //! Knows which global options a command does not use. Every command accepts all of them, so that a
 //! script can pass the same ones everywhere. But a user who types one expects it to do something.
+//! The same holds for a command's own options, of which some depend on others.
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
@@ -26,6 +27,15 @@ const SELF_CONTAINED: [&str; 17] = [
 ];
 /// The ids of the options that choose a ledger, and the key for it.
 const OF_LEDGER: [&str; 6] = ["endpoint", "follow_members", "genesis", "key", "tls_trust", "tls_identity"];
+/// Commands, each with the id of an option and of the one that it requires. clap waives a requirement
+/// that conflicts with a given argument. A test finds all options to which that can happen.
+const WAIVED: [(&str, &str, &str); 5] = [
+    ("kv import", "numbers", "records"),
+    ("member rotate", "label", "agent"),
+    ("member rotate", "max_bytes", "agent"),
+    ("topic append", "from_line", "lines"),
+    ("topic append", "verbatim", "lines"),
+];
 
 /// Whether `command`, such as `testnet up`, ignores the global option with the given `id`.
 pub(super) fn ignores(command: &str, id: &str) -> bool {
@@ -54,6 +64,14 @@ pub(super) fn warnings(matches: &ArgMatches) -> Vec<String> {
     let mut warnings: Vec<String> = ignored
         .map(|id| format!("--{} has no effect on `{command}`{instead}", id.replace('_', "-")))
         .collect();
+    for (of, id, required) in WAIVED {
+        if of == command && is_typed(id) && !is_typed(required) {
+            warnings.push(format!("--{} has no effect without --{required}", id.replace('_', "-")));
+        }
+    }
+    if is_typed("receipt") && is_typed("dry_run") {
+        warnings.push("--receipt has no effect with --dry-run".to_owned());
+    }
     let path = |id| last.get_raw(id).and_then(|mut values| values.next()).map(std::path::Path::new);
     if is_typed("dir")
         && source("config").is_some()

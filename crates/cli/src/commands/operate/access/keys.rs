@@ -1,6 +1,7 @@
 //! Resolves arguments to public keys. An argument is the key itself, the name of a client or
 //! operator, or the path of a file with the key.
 
+use crate::checks::named;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
@@ -40,6 +41,8 @@ pub(super) async fn client(context: &Context, access: Access<'_>, text: &str) ->
     if let Ok(key) = public_key_from_text(text.trim()) {
         return Ok(key);
     }
+    // To a gateway, an empty name means all clients.
+    named("name of the client", text.as_bytes())?;
     let mut found = access.clients_named(text).await?;
     if found.is_empty() {
         found = access.former_clients(text).await?;
