@@ -2,11 +2,13 @@
 
 import json
 import os
+import re
 import subprocess
 from contextlib import closing
 
 import pytest
 
+from gateway import Gateways
 from ledger import PATIENCE_S, PROGRAM, running, until
 
 MARKER = "price 40, a sealed marker"
@@ -72,7 +74,9 @@ def test_a_copy_or_a_plain_value_does_not_open_and_cas_sends_no_secret(ledger):
     assert "is not sealed" in refused(ledger, "alice", "kv cas one y --for bob --expect", MARKER)
     run(ledger, "alice", "kv cas one y --for bob --expect-file stored")
     assert run(ledger, "bob", "kv get one --open bob.reader") == b"y"
-    run(ledger, "carol", "kv put one z")
+    (ledger.folder / "stored").write_bytes(run(ledger, "carol", "kv get one"))
+    code, _, notes = said(ledger, "carol", "-q kv cas one z --expect-file stored")
+    assert code == 0 and "warning: the expected value is sealed" in notes
     assert "is not sealed" in refused(ledger, "bob", "kv get one --open bob.reader")
     assert "needs an @" in refused(ledger, "alice", "kv put one x --for bob.reader.pub")
     assert "nothing can be sealed for client" in refused(ledger, "alice", "kv put one x --for bob --for client")
@@ -99,6 +103,97 @@ def test_a_newcomer_opens_no_earlier_entry_a_leaver_no_later_one_and_junk_ends_n
                 assert [json.loads(watch.stdout.readline())[field] for _ in expected] == expected
             finally:
                 watch.kill()
+
+
+class Tapped(Gateways):
+    """Keeps every message that a client sends."""
+
+    def __init__(self, ledger):
+        self.tapped = []
+        super().__init__(ledger)
+
+    def _relay(self, index, method, requests, context):
+        def kept():
+            for request in requests:
+                self.tapped.append(request)
+                yield request
+
+        return super()._relay(index, method, kept(), context)
+
+
+def test_no_way_of_writing_shows_a_gateway_what_it_should_seal(ledger, tmp_path):
+    secret = "wiretap-marker"
+    text, table = tmp_path / "text", tmp_path / "table.csv"
+    text.write_text(secret)
+    table.write_text(f"key,value\ntap,{secret}\n")
+    single = [
+        f"kv put tap {secret}",
+        f"kv put tap --file {text} --ttl 1h",
+        f"kv cas tap {secret} --expect-absent",
+        f"topic append tap {secret}",
+        f"topic append tap --file {text}",
+    ]
+    many = [
+        f"kv import {table}",
+        f"kv import {table} --from-part 1 --ttl 1h",
+        f"kv import {table} --records --key-column key",
+        f"topic append tap --lines {text}",
+    ]
+    offered = re.findall(r'subcommand (\S+?)(?:;.* (\S+))?" -l for -d \'Seal', ledger.run("completions", "fish"))
+    assert set(offered) == {tuple(line.split()[:2]) for line in single + many}
+
+    with Tapped(ledger) as gateways:
+
+        def sent(line):
+            """Whether the command has succeeded, and whether a gateway has seen the secret."""
+            gateways.tapped.clear()
+            code = said(ledger, "bob", f"-e {','.join(gateways.addresses)} --follow-members never {line}")[0]
+            return code == 0, any(secret.encode() in message for message in gateways.tapped)
+
+        for number, line in enumerate(single + many):
+            sealed = line.replace("cas tap", "cas tap/sealed")
+            assert sent(f"{sealed} --for bob") == (True, False), line
+            detached = line.replace("cas tap", "cas tap/detached") + f" --detached {tmp_path}/{number}.box"
+            assert sent(f"{detached} --for bob") == (line in single, False), line
+            assert sent(detached) == sent(f"{line} --for=") == (False, False), line
+        for line in [
+            f"kv cas tap {secret} --expect --for=bob",
+            f"kv cas tap x --expect {secret} --for bob",
+            f"topic append tap {secret} --dry-run --receipt {tmp_path}/receipt",
+        ]:
+            assert sent(line) == (False, False), line
+        for line in [many[0], many[2], many[3]]:
+            assert sent(f"{line} --dry-run") == sent(f"{line} --dry-run --for bob") == (True, False), line
+        # The controls come last, since a gateway may get a copy of a transaction after its command has ended.
+        for line in single + many:
+            assert sent(line.replace("cas tap", "cas tap/plain")) == (True, True), line
+
+
+def test_imports_and_lines_open_and_count_their_size_once_sealed(ledger, tmp_path):
+    # The longer of the last two values needs more padding.
+    values = ["", "a" * 220, "b" * 221]
+    table, lines = tmp_path / "table.csv", tmp_path / "lines"
+    table.write_text("key,value\n" + "".join(f"row/{len(value)},{value}\n" for value in values))
+    lines.write_text("".join(f"{value}\n" for value in values))
+    run(ledger, "alice", f"kv import {table} --for bob --for carol")
+    for value in values:
+        assert run(ledger, "bob", f"kv get row/{len(value)} --open bob.reader") == value.encode()
+
+    (tmp_path / "long").write_text("c" * (1 << 20))
+    notes = refused(ledger, "alice", f"topic append rows --lines {tmp_path}/long --dry-run")
+    room = int(re.search(r"room for (\d+)", notes)[1])
+    with lines.open("a") as file:
+        file.write("c" * (room - 100) + "\nlast\n")
+    run(ledger, "alice", f"topic append rows --lines {lines} --dry-run")
+    assert "once it is sealed" in refused(ledger, "alice", f"topic append rows --lines {lines} --dry-run --for bob")
+    assert "--for bob --from-line 4" in refused(ledger, "alice", f"topic append rows --lines {lines} --for bob")
+    run(ledger, "alice", f"topic append rows --lines {lines} --for bob --from-line 5")
+    read = json.loads(run(ledger, "bob", "-o json topic read rows --consistency current --open bob.reader"))
+    assert [one["entry"] for one in read["entries"]] == [*values, "last"]
+
+    table.write_text(f"id,text\nwhole/1,small\nwhole/2,{'c' * (room - 100)}\n")
+    assert "once it is sealed" in refused(ledger, "alice", f"kv import {table} --records --key-column id --for bob")
+    refused(ledger, "bob", "kv get whole/1")
 
 
 def test_a_detached_value_of_10_mib_stores_178_bytes_and_needs_its_own_box(ledger, tmp_path):

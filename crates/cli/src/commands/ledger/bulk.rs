@@ -19,6 +19,7 @@ mod record;
 mod repeats;
 mod report;
 mod rows;
+mod sealer;
 mod source;
 mod spool;
 #[cfg(test)]
@@ -26,6 +27,7 @@ mod tests;
 mod twice;
 
 use crate::checks::has_keys;
+use crate::commands::ledger::sealing::Seal;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::options::duration;
@@ -37,6 +39,7 @@ use quorate_types::rules;
 use quorate_types::time::millis;
 use reader::{Job, Order};
 use report::Report;
+use sealer::Sealer;
 use source::Source;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -46,6 +49,7 @@ use twice::Kept;
 const SORTED_FROM_BYTES: u64 = 1 << 20;
 
 #[derive(Clone, Debug, Args)]
+#[command(mut_arg("detached", |arg| arg.hide(true)))]
 pub(crate) struct Import {
     /// File with the keys and values; - for stdin
     file: PathBuf,
@@ -55,7 +59,7 @@ pub(crate) struct Import {
     /// How long each transaction stays valid, measured by the ledger's clock
     #[arg(long, value_parser = duration, default_value = "60s", value_name = "TIME")]
     valid_for: Duration,
-    /// Check the input up to its first fault, and write nothing. Needs no running ledger
+    /// Check the input up to its first fault, and write nothing. Needs no running ledger, except with --for
     #[arg(long)]
     dry_run: bool,
     /// Write the keys in the order of the file, and need no temporary copy
@@ -70,6 +74,8 @@ pub(crate) struct Import {
     from_part: Option<u64>,
     #[command(flatten)]
     reading: Reading,
+    #[command(flatten)]
+    seal: Seal,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -81,13 +87,14 @@ pub(crate) struct Lines {
     /// The entries keep the order of the lines, and lose their line endings. A line from a slow pipe
     /// is sent at once. If the command stops early, it says which lines are written, and how to go
     /// on without repeating or skipping one.
-    #[arg(long, conflicts_with_all = ["fence", "receipt", "readers"])]
+    #[arg(long, conflicts_with_all = ["fence", "receipt"])]
     pub(super) lines: bool,
     /// With --lines, skip the lines before line N; the first line is 1
     #[arg(long, value_name = "N", requires = "lines", value_parser = value_parser!(u64).range(1..))]
     from_line: Option<u64>,
     /// With --lines, check the input and write nothing
-    #[arg(long, requires = "lines")]
+    // clap would waive the requirement beside an option that conflicts with --lines.
+    #[arg(long, requires = "lines", conflicts_with_all = ["fence", "receipt"])]
     dry_run: bool,
     /// With --lines, append the lines even if they look like parts of one document
     #[arg(long, requires = "lines")]
@@ -99,8 +106,9 @@ pub(super) async fn import(context: &Context, asked: Import) -> Result {
         let allowed = "a key can last from 1 ms to ten years";
         return Err(Failure::input("--ttl is out of range", allowed).fix("give another time"));
     }
+    let sealer = Sealer::of(context, &asked.seal, asked.valid_for).await?;
     let source = match asked.reading.records && !asked.dry_run {
-        true => checked(context, &asked).await?,
+        true => checked(context, &asked, sealer.clone()).await?,
         false => Source::open(&asked.file)?,
     };
     let is_large = source.size.is_some_and(|size| size >= SORTED_FROM_BYTES);
@@ -108,14 +116,14 @@ pub(super) async fn import(context: &Context, asked: Import) -> Result {
         None if asked.keep_order || asked.dry_run || !is_large => Order::OfInput,
         from => Order::Parts { from: from.unwrap_or(1) },
     };
-    let job = Job { source, content: Content::Keys(asked.reading), ttl: asked.ttl, order };
+    let job = Job { source, content: Content::Keys(asked.reading), ttl: asked.ttl, order, sealer };
     run(context, job, (!asked.dry_run).then_some(asked.valid_for)).await
 }
 
 /// Opens the input of an import that must write nothing if any of its records is bad.
-async fn checked(context: &Context, asked: &Import) -> Result<Source> {
+async fn checked(context: &Context, asked: &Import, sealer: Option<Sealer>) -> Result<Source> {
     let (input, content) = (Kept::open(&asked.file)?, Content::Keys(asked.reading.clone()));
-    let job = Job { source: input.source()?, content, ttl: asked.ttl, order: Order::OfInput };
+    let job = Job { source: input.source()?, content, ttl: asked.ttl, order: Order::OfInput, sealer };
     let [mut trial, mut report] = [true, false].map(|is_dry| Report::new(&job.source, &job.content, is_dry));
     // The import itself gives the same notes.
     let quiet = Context { output: Output { quiet: true, ..context.output }, ..context.clone() };
@@ -132,6 +140,7 @@ pub(super) async fn append(
     topic: Vec<u8>,
     file: &Path,
     asked: &Lines,
+    seal: &Seal,
     valid_for: Duration,
 ) -> Result {
     let (what, size, most) = ("the topic's name", topic.len(), rules::newest().max_topic_bytes);
@@ -139,7 +148,8 @@ pub(super) async fn append(
         return Err(quorate_client::ClientError::TooLarge { what, size, most }.into());
     }
     let content = Content::Lines { topic, from: asked.from_line.unwrap_or(1), is_verbatim: asked.verbatim };
-    let job = Job { source: Source::open(file)?, content, ttl: None, order: Order::OfInput };
+    let sealer = Sealer::of(context, seal, valid_for).await?;
+    let job = Job { source: Source::open(file)?, content, ttl: None, order: Order::OfInput, sealer };
     run(context, job, (!asked.dry_run).then_some(valid_for)).await
 }
 
@@ -150,7 +160,10 @@ async fn run(context: &Context, job: Job, valid_for: Option<Duration>) -> Result
         feed::check(context, job, &mut report).await;
         return report.finish(context, None).await;
     };
-    let client = context.client(Some(valid_for)).await?;
+    let client = match &job.sealer {
+        Some(sealer) => sealer.client.clone(),
+        None => context.client(Some(valid_for)).await?,
+    };
     has_keys(&client).await?;
     feed::write(context, &client, job, &mut report).await?;
     report.finish(context, Some(&client)).await

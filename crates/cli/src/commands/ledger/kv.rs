@@ -199,8 +199,8 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
                 Some(path) => Some(values::read(&path)?),
                 None => expect.map(OsString::into_vec),
             };
-            seal.check_expected(expected.as_deref())?;
             let (key, value) = (key(name)?, seal.value(value, file.as_deref())?);
+            seal.check_cas(context, expected.as_deref(), &value)?;
             let written = seal.write(context, &how, (Name::key(&key[..]), value), |value| {
                 fence.before([Operation::Cas { key, expected, value }])
             });

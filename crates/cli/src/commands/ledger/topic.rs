@@ -134,7 +134,7 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             named("topic", &topic)?;
             if lines.lines {
                 let file = entry.map(PathBuf::from).or(file).unwrap_or_else(|| "-".into());
-                return bulk::append(context, topic, &file, &lines, how.valid_for).await;
+                return bulk::append(context, topic, &file, &lines, &seal, how.valid_for).await;
             }
             let entry = (Name::topic(&topic[..]), seal.value(entry, file.as_deref())?);
             let append = |entry| fence.before([Operation::Append { topic, entry }]);

@@ -95,10 +95,10 @@ type Handed = (PendingWrite, OwnedSemaphorePermit);
 /// Hands the records to `writer` until `events` is closed.
 async fn hand_over(rules: Rules, job: Job, writer: Writer, events: mpsc::Sender<Event<Handed>>) {
     let ahead = std::sync::Arc::new(Semaphore::new(AHEAD_BYTES));
-    let tell = async |event: Event<Checked>| {
+    let tell = async |mut event: Event<Checked>| {
         let size = match &event {
             Event::Write { write, .. } => {
-                (write.record.key.len() + write.record.value.len()).min(AHEAD_BYTES)
+                (write.record.key.len() + rules.stored_size(&write.record)).min(AHEAD_BYTES)
             }
             _ => 0,
         };
@@ -108,6 +108,12 @@ async fn hand_over(rules: Rules, job: Job, writer: Writer, events: mpsc::Sender<
         // A closed channel still delivers into a reserved place. So the command learns of every
         // write that the writer gets.
         let Ok(place) = events.reserve().await else { return false };
+        if let (Some(sealer), Event::Write { write, .. }) = (&rules.sealer, &mut event)
+            && let Err(failure) = sealer.seal(&mut write.record, rules.is_topic).await
+        {
+            place.send(Event::Ended(Err(failure)));
+            return false;
+        }
         place.send(match event {
             Event::Write {
                 span,

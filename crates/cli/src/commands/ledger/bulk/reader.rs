@@ -3,6 +3,7 @@
 use super::input::{Content, Input};
 use super::record::{Record, Span, Unit};
 use super::repeats::{MAX_KEYS, Repeats};
+use super::sealer::Sealer;
 use super::source::{Fault, Source};
 use super::spool::{Spool, part_of, place_of};
 use crate::failure::{Failure, Result};
@@ -30,6 +31,7 @@ pub(super) struct Job {
     /// How long a key lasts for which the input names no time.
     pub(super) ttl: Option<Duration>,
     pub(super) order: Order,
+    pub(super) sealer: Option<Sealer>,
 }
 
 /// What the reader tells the command.
@@ -68,12 +70,18 @@ pub(super) struct Checked {
 /// Checks each record before the writer gets it, so that nothing after a bad one is written.
 pub(super) struct Rules {
     pub(super) is_topic: bool,
+    pub(super) sealer: Option<Sealer>,
     ttl: Option<Duration>,
     max_transaction_bytes: u32,
     clock_ahead_ms: i64,
 }
 
 impl Rules {
+    /// How many bytes the ledger stores for the value of `record`.
+    pub(super) fn stored_size(&self, record: &Record) -> usize {
+        self.sealer.as_ref().map_or(record.value.len(), |sealer| sealer.size(record.value.len()))
+    }
+
     /// Returns `None` for a key that has expired.
     fn check(&self, record: Record) -> Result<Option<Checked>, Fault> {
         let length = record.key.len();
@@ -95,11 +103,12 @@ impl Rules {
             }
         };
         // Measuring takes time, and a record of half the limit fits with any framing.
-        let (size, most) = (record.value.len(), self.max_transaction_bytes as usize);
+        let (size, most) = (self.stored_size(&record), self.max_transaction_bytes as usize);
         if 2 * (2 * length + size + Transaction::FIXED_BYTES) > most {
             let room = most.saturating_sub(self.framing(&record.key, lasts.is_some()));
             if size > room {
-                let why = format!("it holds {size} bytes, but a transaction has room for {room}");
+                let sealed = if self.sealer.is_some() { " once it is sealed" } else { "" };
+                let why = format!("it holds {size} bytes{sealed}, but a transaction has room for {room}");
                 return Err(Fault::new(why, "keep the data elsewhere, and store their SHA-256 hash"));
             }
         }
@@ -236,6 +245,6 @@ impl Rules {
 impl Job {
     pub(super) fn rules(&self, max_transaction_bytes: u32, clock_ahead_ms: i64) -> Rules {
         let is_topic = matches!(self.content, Content::Lines { .. });
-        Rules { is_topic, ttl: self.ttl, max_transaction_bytes, clock_ahead_ms }
+        Rules { is_topic, sealer: self.sealer.clone(), ttl: self.ttl, max_transaction_bytes, clock_ahead_ms }
     }
 }

@@ -6,13 +6,13 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::outcome::{Committed, Write, write_with};
-use crate::{safe_files, values};
+use crate::{output, safe_files, values};
 use clap::Args;
 use futures_util::future::try_join_all;
 use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Reader, Recipient, is_sealed};
 use quorate_client::{Client, Error, ErrorCode, Operations, public_key_from_text};
 use std::ffi::OsString;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -41,8 +41,23 @@ impl Seal {
         }
     }
 
-    /// Refuses to send the `expected` value of a compare-and-set if it may be a secret.
-    pub(crate) fn check_expected(&self, expected: Option<&[u8]>) -> Result {
+    /// Whether a command that writes many values must seal them. Refuses to detach them.
+    pub(crate) fn seals_many(&self) -> Result<bool> {
+        if self.detached.is_none() {
+            return Ok(!self.readers.is_empty());
+        }
+        Err(Failure::new(ErrorCode::Usage)
+            .what("--detached applies only to a single value, so nothing was sent")
+            .why("each value needs a box of its own, which can be erased alone")
+            .fix("write each value with kv put, or with topic append without --lines"))
+    }
+
+    /// Refuses to send the `expected` value of a compare-and-set if it may be a secret. If it is sealed,
+    /// the new `value` may be one too.
+    pub(crate) fn check_cas(&self, context: &Context, expected: Option<&[u8]>, value: &[u8]) -> Result {
+        if self.readers.is_empty() && expected.is_some_and(is_sealed) && !is_sealed(value) {
+            return confirm_plain(context);
+        }
         if self.readers.is_empty() || expected.is_none_or(is_sealed) {
             return Ok(());
         }
@@ -66,7 +81,7 @@ impl Seal {
         if self.readers.is_empty() {
             return write_with(context, &client, how, operations(value)?).await;
         }
-        let readers = try_join_all(self.readers.iter().map(|text| look_up(context, &client, text))).await?;
+        let readers = self.readers(context, &client).await?;
         let recipients = Vec::from_iter(readers.iter().cloned().map(Recipient::Reader));
         let stored = match &self.detached {
             Some(path) => {
@@ -86,13 +101,35 @@ impl Seal {
             }
             None => failure,
         })?;
+        Self::warn_if_left_out(context, &client, &readers).await;
+        Ok(committed)
+    }
+
+    /// Looks up the keys of all readers.
+    pub(crate) async fn readers(&self, context: &Context, client: &Client) -> Result<Vec<Reader>> {
+        try_join_all(self.readers.iter().map(|text| look_up(context, client, text))).await
+    }
+
+    /// Warns if the writer cannot open what it seals for `readers`.
+    pub(crate) async fn warn_if_left_out(context: &Context, client: &Client, readers: &[Reader]) {
         if let Some(own) = client.public_key()
             && !client.with_timeout(OWN_READER_WAIT).reader(own).await.is_ok_and(|own| readers.contains(&own))
         {
             context.output.note("warning: no published reader key of the writer is among the readers");
         }
-        Ok(committed)
     }
+}
+
+/// A script may mean to replace a sealed value with a plain one, as when it publishes a bid. So only a
+/// person is asked.
+fn confirm_plain(context: &Context) -> Result {
+    const RISK: &str = "the expected value is sealed, but without --for every member can read the new one";
+    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+        context.output.loud().note(format!("warning: {RISK}"));
+    } else if output::ask(&format!("Careful: {RISK}. Send it in plain text?")) != Some(true) {
+        return Err(Failure::input("nothing was sent", RISK).fix("name its readers: --for READER"));
+    }
+    Ok(())
 }
 
 /// The reader key that `text` stands for: a client's name or key, or `@FILE`.
