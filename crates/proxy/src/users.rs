@@ -1,9 +1,11 @@
 //! Passwords and tokens, for any protocol.
 //!
 //! A token is `NAME.EXPIRY.MAC`. The MAC's key comes from the file's secret and the user's hash. So the
-//! proxy stores no tokens, each proxy with that file accepts them, and a new password ends them.
+//! proxy stores no tokens, each proxy with that file accepts them, and a new password ends them. As in
+//! etcd, each use prolongs a token, but only at the proxy that sees it, and only while that runs.
 
 mod file;
+mod uses;
 
 pub use file::{UsersError, UsersFile};
 
@@ -24,8 +26,9 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime};
 use tokio::sync::{Mutex, Semaphore, watch};
+use uses::Uses;
 
-/// How long a token is valid. Some clients cannot log in again for a stream that they must reopen.
+/// How long a token is valid after its login or its last use. Some clients never log in again.
 const TOKEN_SECONDS: u64 = 24 * 60 * 60;
 /// How many passwords are hashed at a time.
 const HASHERS: usize = 2;
@@ -49,6 +52,7 @@ struct User {
     key: hmac::Key,
     /// The MAC of the password, once somebody has given it. Go's client logs in for every stream.
     password: OnceLock<hmac::Tag>,
+    uses: std::sync::Mutex<Uses>,
 }
 
 /// The users of one version of the file.
@@ -58,21 +62,27 @@ struct Table {
 }
 
 impl Table {
-    fn new(file: UsersFile) -> Self {
+    /// Keeps each user of `old` whose tokens stay genuine, with their uses.
+    fn new(file: UsersFile, old: Option<&Self>) -> Self {
         let secret = hmac::Key::new(HMAC_SHA256, &file.secret);
-        let user = |hash: &Hash| {
+        let old = old.filter(|old| old.file.secret == file.secret);
+        let user = |name: &str, hash: &Hash| {
+            if let Some(same) = old.and_then(|old| old.users.get(name)).filter(|user| user.hash == *hash) {
+                return Arc::clone(same);
+            }
             let key = hmac::Key::new(HMAC_SHA256, hmac::sign(&secret, &hash.value).as_ref());
-            Arc::new(User { hash: hash.clone(), key, password: OnceLock::new() })
+            Arc::new(User { hash: hash.clone(), key, password: OnceLock::new(), uses: Default::default() })
         };
-        Self { users: file.users.iter().map(|(name, hash)| (name.clone(), user(hash))).collect(), file }
+        Self { users: file.users.iter().map(|(name, hash)| (name.clone(), user(name, hash))).collect(), file }
     }
 
-    /// Returns when `token` expires, if it is genuine.
-    fn expiry(&self, token: &str) -> Option<u64> {
+    /// Returns the user and the expiry that `token` names, if it is genuine.
+    fn claim(&self, token: &str) -> Option<(Arc<User>, u64)> {
         let (claim, mac) = token.rsplit_once('.')?;
         let (name, expiry) = claim.rsplit_once('.')?;
-        hmac::verify(&self.users.get(name)?.key, claim.as_bytes(), &hex::decode(mac).ok()?).ok()?;
-        expiry.parse().ok()
+        let user = self.users.get(name)?;
+        hmac::verify(&user.key, claim.as_bytes(), &hex::decode(mac).ok()?).ok()?;
+        Some((Arc::clone(user), expiry.parse().ok()?))
     }
 }
 
@@ -92,7 +102,7 @@ impl Users {
     /// Admits the users in `file`.
     pub fn new(file: UsersFile) -> Self {
         Self(Arc::new(Shared {
-            table: watch::Sender::new(Table::new(file)),
+            table: watch::Sender::new(Table::new(file, None)),
             hashers: Arc::new(Semaphore::new(HASHERS)),
             queues: (0..QUEUES).map(|_| Arc::default()).collect(),
             spread: RandomState::new(),
@@ -128,7 +138,7 @@ impl Users {
     pub(crate) fn replace(&self, file: UsersFile) {
         if self.0.table.borrow().file != file {
             tracing::info!("the users have changed: there are {} now", file.users.len());
-            self.0.table.send_replace(Table::new(file));
+            self.0.table.send_modify(|table| *table = Table::new(file, Some(&*table)));
         }
     }
 
@@ -170,11 +180,17 @@ impl Users {
         Ok(token(&user.key, name, now() + TOKEN_SECONDS))
     }
 
-    /// Returns `None` unless `token` comes from the present password of a user.
+    /// Returns `None` unless `token` comes from the present password of a user. Prolongs it, unless it has
+    /// expired.
     pub(crate) fn check(&self, token: &str) -> Option<Pass> {
+        self.check_at(token, now())
+    }
+
+    fn check_at(&self, token: &str, now: u64) -> Option<Pass> {
         let mut table = self.0.table.subscribe();
-        let expiry = table.borrow_and_update().expiry(token)?;
-        Some(Pass { has_expired: expiry < now(), token: token.to_owned(), table })
+        let (user, expiry) = table.borrow_and_update().claim(token)?;
+        let has_expired = !crate::lock(&user.uses).prolong(expiry, now);
+        Some(Pass { has_expired, token: token.to_owned(), table })
     }
 
     /// A genuine token of the user `name` that expired long ago.
@@ -207,7 +223,7 @@ impl Pass {
     pub(crate) async fn admit(mut self, answer: impl Future<Output = Response>) -> Option<Response> {
         let mut revoked: BoxFuture<'static, ()> = Box::pin(async move {
             while self.table.changed().await.is_ok() {
-                if self.table.borrow_and_update().expiry(&self.token).is_none() {
+                if self.table.borrow_and_update().claim(&self.token).is_none() {
                     return;
                 }
             }

@@ -24,8 +24,8 @@ use crate::{Error, Store, Users};
 pub(super) const MAX_OPEN_BYTES: usize = 16 << 10;
 /// What needs no token: what clients ask before they log in. Every other path is guarded.
 const OPEN: [&str; 3] = ["/version", "/etcdserverpb.Auth/Authenticate", "/etcdserverpb.Cluster/MemberList"];
-/// Takes an expired token, since jetcd never logs in again for this stream. With etcd it need not: there,
-/// each use prolongs a token.
+/// Takes an expired token, since jetcd never logs in again for this stream. It may reopen the stream after
+/// days, or at a proxy that has not seen the uses of its token.
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const BAD_TOKEN: &str = "etcdserver: invalid auth token";

@@ -28,6 +28,30 @@ async fn a_token_works_wherever_the_file_is_and_cannot_be_altered() {
 }
 
 #[tokio::test]
+async fn a_token_lasts_while_it_is_used_also_if_other_users_change() {
+    let mut file = file_of("shop", "secret");
+    let (users, unused) = (Users::new(file.clone()), Users::new(file.clone()));
+    let token = users.log_in("shop", "secret".into(), None).await.unwrap();
+    let start = now();
+    let works = |users: &Users, hours: u64| {
+        users.check_at(&token, start + hours * 3_600).map(|pass| !pass.has_expired)
+    };
+    for hours in [23, 46, 70] {
+        assert_eq!(works(&users, hours), Some(true), "{hours}");
+    }
+    file.set("other", "secret").unwrap();
+    users.replace(file.clone());
+    assert_eq!(works(&users, 90), Some(true));
+    // A use that comes too late revives nothing.
+    for hours in [115, 116] {
+        assert_eq!(works(&users, hours), Some(false), "{hours}");
+    }
+    assert_eq!(works(&unused, 25), Some(false));
+    users.replace(UsersFile { secret: [0; 32], ..file });
+    assert_eq!(works(&users, 91), None);
+}
+
+#[tokio::test]
 async fn a_flood_of_logins_from_one_address_does_not_hold_up_another() {
     let users = Users::new(file_of("shop", "right"));
     let queue = |client| users.0.spread.hash_one(client) % u64::from(QUEUES);
