@@ -7,6 +7,7 @@ mod cache;
 mod delivery;
 mod error;
 mod follow;
+mod futile;
 mod gateways;
 mod leases;
 pub(crate) mod ledger;
@@ -26,14 +27,13 @@ mod work;
 pub use cache::Cache;
 pub use error::{Error, StartError};
 pub use limits::Limits;
-pub use receipts::receipts;
-pub(crate) use staging::is_staging;
+pub(crate) use receipts::receipts;
 
 use crate::judge::Judge;
 use crate::{AbortOnDrop, Mirror, Snapshot, Written, lock, until};
 use futures_util::future::BoxFuture;
 use ledger::{Facts, Ledger, Point};
-use quorate_types::coord::{Code, Head, LeaseId, Request};
+use quorate_types::coord::{Code, Head, LeaseId, Request, Txn};
 use quorate_types::roles::KeyRange;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -228,16 +228,24 @@ impl Store {
 
     /// Executes `request` at most once, and returns when the mirror has applied it. If the caller
     /// drops the future before the request is signed, it is never sent. Values that do not fit into
-    /// a bundle go ahead in pieces.
+    /// a bundle go ahead in pieces. A txn with large values that changes nothing is answered as a read.
     ///
     /// # Errors
     /// See [`Error`]. After [`Error::Timeout`] and [`Error::Throttled`], the request may still take
     /// effect.
     pub async fn write(&self, request: Request) -> Result<Written, Error> {
         match request {
-            Request::Txn(txn) => staging::write(&self.shared, txn).await,
+            Request::Txn(mut txn) => match futile::answer(self, &mut txn).await? {
+                Some(unchanged) => Ok(unchanged),
+                None => self.send(txn).await,
+            },
             request => self.shared.write(&request).await,
         }
+    }
+
+    /// Like [`Store::write`], but always asks the ledger. For a txn that relies on writes under way.
+    pub(crate) async fn send(&self, txn: Txn) -> Result<Written, Error> {
+        staging::write(&self.shared, txn).await
     }
 
     /// Renews a lease. Returns for how many seconds from now no proxy will end it: at least 1.

@@ -117,10 +117,7 @@ impl lease_server::Lease for Leases {
         let (store, state) = (self.0.clone(), self.0.current().await.map_err(status)?);
         let header = header(&store, state.revision());
         let leases = bounded(move |budget| {
-            let ids = state
-                .leases()
-                .filter(|(_, lease)| !crate::store::is_staging(lease))
-                .map(|(id, _)| budget.step(1).map(|()| pb::LeaseStatus { id }));
+            let ids = state.leases().map(|(id, _)| budget.step(1).map(|()| pb::LeaseStatus { id }));
             let mut leases = ids.collect::<Result<Vec<_>, _>>()?;
             // etcd lists first what ends first.
             leases.sort_by_cached_key(|lease| store.remaining(lease.id));

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
 use futures_util::future::{BoxFuture, join_all};
 use prost::Message;
-use quorate_types::coord::{self, Code, Compare, Op, Put, RULES, Relation, Revision, Target, Txn};
+use quorate_types::coord::{Code, Compare, Op, Put, RULES, Relation, Revision, Target, Txn};
 use quorate_types::roles::KeyRange;
 use tonic::Status;
 use tonic::codegen::Service;
@@ -126,19 +126,16 @@ async fn load(store: Store, Load { creations }: Load) -> Result<Loaded, Status> 
     let version =
         |key: &[u8], relation| Compare { range: KeyRange::key(key), relation, target: Target::Version(0) };
     let (store, mut previous) = (&store, None);
-    let writes =
-        creations.into_iter().map(|Creation { puts }| {
-            let first = puts[0].key.clone();
-            let mut compare = vec![version(&first, Relation::Equal)];
-            compare.extend(previous.replace(version(&first, Relation::Greater)));
-            let put = |put: pb::PutRequest| {
-                Op::Put(Put { key: put.key, value: Some(put.value), lease: Some(put.lease) })
-            };
-            let txn = Txn { compare, success: puts.into_iter().map(put).collect(), failure: Vec::new() };
-            async move {
-                Ok::<_, Error>(store.write(coord::Request::Txn(txn)).await?.after.item(&first).is_some())
-            }
-        });
+    let writes = creations.into_iter().map(|Creation { puts }| {
+        let first = puts[0].key.clone();
+        let mut compare = vec![version(&first, Relation::Equal)];
+        compare.extend(previous.replace(version(&first, Relation::Greater)));
+        let put = |put: pb::PutRequest| {
+            Op::Put(Put { key: put.key, value: Some(put.value), lease: Some(put.lease) })
+        };
+        let txn = Txn { compare, success: puts.into_iter().map(put).collect(), failure: Vec::new() };
+        async move { Ok::<_, Error>(store.send(txn).await?.after.item(&first).is_some()) }
+    });
     let results = join_all(writes).await;
     match results.first() {
         Some(Err(error)) => Err(status(*error)),
@@ -206,6 +203,13 @@ mod tests {
         assert_eq!(refused.message(), refusal(Code::LeaseNotFound).message());
         assert_eq!(send(&[("c", 0), ("b", 0), ("a", 0)]).await.unwrap().done, 3);
         assert_eq!(state(), [(b'a', 4, 1), (b'b', 3, 1), (b'c', 2, 1)]);
+    }
+
+    #[tokio::test]
+    async fn a_large_creation_counts_on_the_one_before_it() {
+        let mut request = creations(&[("a", 0), ("b", 0)]);
+        request.creations[1].puts[0].value = vec![0; 20_000];
+        assert_eq!(load(testing::store().await, request).await.unwrap().done, 2);
     }
 
     #[tokio::test]

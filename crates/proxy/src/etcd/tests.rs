@@ -274,6 +274,15 @@ async fn each_operation_sees_the_writes_before_it_and_comparisons_see_none() {
 }
 
 #[tokio::test]
+async fn a_large_txn_that_is_never_sent_gets_the_answers_of_its_branch() {
+    // Without the upgrade of `coord`, the value could not even be sent.
+    let kv = filled(&[("a", "1")]).await;
+    let absent = compare("a", "", CompareResult::Equal, TargetUnion::CreateRevision(0));
+    let request = txn(vec![absent], vec![put("a", &"x".repeat(1 << 20))], vec![delete("b", ""), get_at(0)]);
+    assert_eq!(run(&kv, request).await.unwrap(), "false[del0()@2 get(a=1)@2]@2");
+}
+
+#[tokio::test]
 async fn the_proxy_compares_as_the_replicas_do() {
     use CompareResult::{Equal, Greater, Less, NotEqual};
     let kv = filled(&[("a", "1"), ("b", "2"), ("b", "3")]).await;

@@ -39,8 +39,8 @@ pub struct Written {
     pub branches: Vec<bool>,
     /// One step for each put or delete that was executed, in order.
     pub steps: Vec<Step>,
-    /// The transaction that carried the request.
-    pub transaction: TransactionId,
+    /// The transaction that carried the request. `None` if it changed nothing, and was never sent.
+    pub transaction: Option<TransactionId>,
 }
 
 /// What one put or delete did.
@@ -114,7 +114,7 @@ pub(super) fn bundle(
         let result = if outcome.code == Code::Done {
             let effect = execute(&request, &state.head, &state, &mut Limits::none())
                 .map_err(|_| Diverged::Result(id))?;
-            let (written, events) = write(state, effect, id);
+            let (written, events) = write(state, effect, Some(id));
             state = written.after.clone();
             if state.revision() != written.before.revision() {
                 revisions.push((state.clone(), events));
@@ -134,8 +134,25 @@ pub(super) fn bundle(
     Ok(Replay { after: state, revisions, results })
 }
 
+impl Snapshot {
+    /// The outcome of the txn in `request`, if it would change nothing in this state. `None` if it would, or
+    /// if `limits` do not suffice to tell.
+    pub(crate) fn unchanged_by(
+        self,
+        request: &Request,
+        mut limits: Limits<'_>,
+    ) -> Option<Result<Written, Code>> {
+        let effect = execute(request, &self.head, &self, &mut limits);
+        match effect {
+            Ok(effect) if effect.changes.is_empty() => Some(Ok(write(self, effect, None).0)),
+            Ok(_) | Err(Code::Short) => None,
+            Err(code) => Some(Err(code)),
+        }
+    }
+}
+
 /// Makes the changes of one request. Also returns all its events, since a revocation has no steps.
-fn write(before: Snapshot, effect: Effect, transaction: TransactionId) -> (Written, Vec<Event>) {
+fn write(before: Snapshot, effect: Effect, transaction: Option<TransactionId>) -> (Written, Vec<Event>) {
     let Effect { head, changes, branches, ends } = effect;
     let mut after = before.clone();
     let mut events = Vec::new();

@@ -61,7 +61,7 @@ fn each_step_of_a_txn_has_its_events_and_its_snapshot() {
     let written = pair.write(&[request]).remove(0);
 
     assert_eq!((written.before.revision(), written.after.revision()), (3, 4));
-    assert_eq!((written.branches, written.transaction), (vec![true, false], id));
+    assert_eq!((written.branches, written.transaction), (vec![true, false], Some(id)));
     let [nothing, put, deleted] = &written.steps[..] else { panic!("{:?}", written.steps) };
     assert_eq!((nothing.events.len(), nothing.after.revision()), (0, 3));
     assert_eq!((brief(&put.events), put.after.revision()), (vec![("b", 4)], 4));
@@ -136,10 +136,7 @@ fn the_history_reaches_back_to_the_compacted_revision() {
     assert_eq!((mirror.oldest(), value(1), value(4)), (1, Ok(None), Ok(Some("3".into()))));
     assert_eq!(mirror.at(4).unwrap().revision(), 4);
     assert_eq!((value(6), value(i64::MAX)), (Err(Code::FutureRevision), Err(Code::FutureRevision)));
-    assert_eq!(
-        [1, 4, 6].map(|revision| mirror.transaction(revision)),
-        [None, Some(written[2].transaction), None]
-    );
+    assert_eq!([1, 4, 6].map(|revision| mirror.transaction(revision)), [None, written[2].transaction, None]);
 
     pair.write(&[Request::Compact(3)]);
     assert_eq!((mirror.oldest(), value(2), value(3)), (3, Err(Code::Compacted), Ok(Some("3".into()))));

@@ -1,7 +1,7 @@
 //! The limits and prices of the ledger, which widen when operators raise the rules or upgrade `coord`.
 
 use super::ledger::{Ledger, Terms};
-use super::{Error, REQUEST_TIMEOUT, Store, is_staging, lock};
+use super::{Error, REQUEST_TIMEOUT, Store, lock};
 use futures_util::future::BoxFuture;
 use quorate_types::coord::{Request, Revision, WIDER_RULES};
 use std::sync::Mutex;
@@ -97,13 +97,6 @@ impl Store {
     /// # Errors
     /// As [`Store::write`]. Also unless `coord` is upgraded and empty, and `revision` is above its own.
     pub async fn advance(&self, revision: Revision) -> Result<(), Error> {
-        // Clients cannot see, and so cannot revoke, what an interrupted write has left.
-        let state = self.current().await?;
-        if state.leases().all(|(_, lease)| is_staging(&lease)) {
-            for (id, _) in Vec::from_iter(state.leases()) {
-                drop(self.write(Request::Revoke { id, serial: None }).await);
-            }
-        }
         self.write(Request::Advance(revision)).await.map(drop)
     }
 }

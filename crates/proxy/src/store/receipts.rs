@@ -70,9 +70,8 @@ struct Receipts {
     fetches: Semaphore,
 }
 
-/// Serves `GET /quorate/receipts/REVISION`. `client` must be that of `store`. Clones of the router
-/// share their limits, so merge the same one into every protocol.
-pub fn receipts(store: Store, client: Client) -> Router {
+/// The route of [`crate::receipts`], without its guard.
+pub(crate) fn receipts(store: Store, client: Client) -> Router {
     let (searches, fetches) = (Searches::default(), Semaphore::new(MAX_FETCHES));
     Router::new().route("/quorate/receipts/{revision}", get(answer)).with_state(Arc::new(Receipts {
         store,

@@ -9,8 +9,7 @@ use crate::Written;
 use futures_util::future::try_join_all;
 use quorate_crypto::sha256;
 use quorate_types::coord::{
-    AROUND_PIECE, Code, Ending, LeaseGrant, LeaseId, LeaseRecord, Op, Put, Request, Staged, Txn, WIDER_RULES,
-    piece_bytes,
+    AROUND_PIECE, Code, Ending, LeaseGrant, LeaseId, Op, Put, Request, Staged, Txn, WIDER_RULES, piece_bytes,
 };
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -18,6 +17,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
+/// Only a hint for people: any client can write it.
 const NOTE: &[u8] = b"quorate/pieces";
 const TTL_S: i64 = 15;
 const RENEWAL_PAUSE: Duration = Duration::from_secs(3);
@@ -30,11 +30,6 @@ const STAGING_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_STAGINGS: usize = 8;
 /// How many bundles the pieces on their way may fill. Other writes wait behind no more than that.
 const BUNDLES_AHEAD: usize = 4;
-
-/// Whether a proxy has granted `lease` to hold pieces.
-pub(crate) fn is_staging(lease: &LeaseRecord) -> bool {
-    lease.note == NOTE
-}
 
 pub(super) struct Stagings {
     /// One permit for each byte of the requests that wait or have a place.
@@ -182,7 +177,7 @@ impl Shared {
 }
 
 /// Collects the puts of all branches.
-fn puts<'t>(txn: &'t mut Txn, found: &mut Vec<&'t mut Op>) {
+pub(super) fn puts<'t>(txn: &'t mut Txn, found: &mut Vec<&'t mut Op>) {
     for op in txn.success.iter_mut().chain(&mut txn.failure) {
         match op {
             Op::Txn(inner) => puts(inner, found),

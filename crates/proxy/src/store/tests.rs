@@ -1,6 +1,7 @@
 //! Tests of the store over the ledger in memory.
 
 mod cache;
+mod futile;
 mod health;
 mod leases;
 mod reads;

@@ -43,7 +43,8 @@ fn a_running_proxy_takes_large_values_once_operators_have_upgraded_coord() {
     assert!(refusal("app upgrade coord").contains("already"));
 
     assert_eq!(proxy.put("a", &large), 2);
-    assert!(proxy.has("a", &large) && proxy.done("lease/leases", &json!({}))["leases"].is_null());
+    assert!(proxy.has("a", &large));
+    until("the pieces are gone", || proxy.done("lease/leases", &json!({}))["leases"].is_null());
     let proven = proven_put(&net, &proxy.etcd, "2");
     assert!(proven["key"] == "a" && proven["pieces"].as_array().unwrap().len() == 25, "{proven}");
     let verify = words("receipt verify receipt.json --file document");

@@ -49,6 +49,16 @@ async fn a_lease_is_listed_with_its_keys_until_it_is_revoked() {
 }
 
 #[tokio::test]
+async fn no_note_hides_a_lease() {
+    let store = testing::store().await;
+    let (scope, note) = (store.scope().clone(), b"quorate/pieces".to_vec());
+    let lease = LeaseGrant { id: 7, ttl_s: 600, scope, ending: Ending::Delete, note };
+    store.write(coord::Request::Grant(lease)).await.unwrap();
+    let listed = client(&store).lease_leases(pb::LeaseLeasesRequest {}).await.unwrap().into_inner().leases;
+    assert_eq!(listed, [pb::LeaseStatus { id: 7 }]);
+}
+
+#[tokio::test]
 async fn the_renewals_of_one_stream_share_bundles() {
     let ledger = Memory::new();
     let store = ledger.store().await;

@@ -103,6 +103,7 @@ async fn an_advance_compacts_older_watches_and_needs_an_empty_store() {
     store.write(put("a", noise(300_000))).await.unwrap();
     assert_eq!(store.advance(1_000).await, Err(Error::Refused(Code::NotEmpty)));
     store.write(Op::Delete(KeyRange::ALL).into()).await.unwrap();
+    until_no_lease(&store).await;
     assert_eq!(store.advance(3).await, Err(Error::Refused(Code::BadAdvance)));
     store.advance(1_000).await.unwrap();
     assert_eq!(store.write(put("b", "1")).await.unwrap().after.item(b"b").unwrap().created, 1_001);

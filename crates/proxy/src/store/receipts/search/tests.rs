@@ -27,7 +27,9 @@ async fn write(memory: &Memory, store: &Store, blocks: &str) -> Vec<(Revision, u
         };
         let answers = futures_util::future::join_all(requests.into_iter().map(|one| store.write(one))).await;
         let height = memory.current().await.unwrap().height;
-        made.extend(answers.into_iter().flatten().map(|one| (one.after.revision(), height, one.transaction)));
+        made.extend(
+            answers.into_iter().flatten().map(|one| (one.after.revision(), height, one.transaction.unwrap())),
+        );
     }
     made
 }
