@@ -98,6 +98,23 @@ pub fn router_with(store: Store, settings: Settings, more: Router) -> Router {
     }
 }
 
+/// With `users`, lets `routes` demand one of etcd's tokens, on whichever port they are served.
+pub(crate) fn guarded(routes: Router, users: Option<Users>) -> Router {
+    match users {
+        Some(users) => routes.route_layer(from_fn_with_state(users, auth::guard)),
+        None => routes,
+    }
+}
+
+/// The paths of etcd's methods, in gRPC and in JSON. The router shows many of them only as wildcards.
+pub fn method_paths() -> Vec<String> {
+    let mut paths = Vec::from_iter(json::paths());
+    for service in json::descriptors().services() {
+        paths.extend(service.methods().map(|method| format!("/{}/{}", service.full_name(), method.name())));
+    }
+    paths
+}
+
 fn is_grpc(headers: &HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }

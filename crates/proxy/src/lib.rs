@@ -23,9 +23,17 @@ mod testing;
 mod users;
 
 pub use mirror::{Compacted, Diverged, Event, Item, Mirror, Snapshot, Step, Watch, Written};
-pub use serve::{Address, Handshake, Health, Listener, Stream};
-pub use store::{Cache, Error, Limits, Options, StartError, Store, receipts};
+pub use serve::{Address, Handshake, Health, Listener, Stream, warn_of_skipped_blocks};
+pub use store::{Cache, Error, Limits, Options, StartError, Store};
 pub use users::{Users, UsersError, UsersFile};
+
+/// Serves `GET /quorate/receipts/REVISION`. `client` must be that of `store`. Clones of the router
+/// share their limits, so merge the same one into every protocol.
+///
+/// A receipt shows the writes of all protocols. So with `users`, it needs a token on every port.
+pub fn receipts(store: Store, client: quorate_client::Client, users: Option<Users>) -> axum::Router {
+    etcd::guarded(store::receipts(store, client), users)
+}
 
 /// A store on an empty ledger in memory.
 #[cfg(feature = "fuzzing")]

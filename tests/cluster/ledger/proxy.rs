@@ -2,6 +2,7 @@
 //! `tests/compat`.
 
 pub(crate) mod large;
+mod logins;
 mod receipts;
 mod roles;
 mod starting;

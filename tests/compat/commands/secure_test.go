@@ -54,8 +54,8 @@ func certificatesAndPasswords(t *testing.T, ledger *harness.Network) {
 				t.Errorf("%s: got %q, want %q", address, got, want)
 			}
 		}
+		same(t, "a receipt without a token at "+address, status(t, "https://"+address+"/quorate/receipts/2", old), "400 Bad Request")
 	}
-	same(t, "a receipt without a token", status(t, "https://"+proxy.Etcd+"/quorate/receipts/2", old), "400 Bad Request")
 	for path, want := range map[string]string{"/readyz": "200 OK", "/metrics": "200 OK", "/quorate/receipts/2": "404 Not Found"} {
 		same(t, path, status(t, "http://"+proxy.Metrics+path, nil), want)
 	}

@@ -316,10 +316,14 @@ func TestCertificatesAndPasswordsOnEachSide(t *testing.T) {
 		Refused(t, 8, "authentication failed", with(secure, "password-file", wrong)...)
 		Refused(t, 8, "--"+side+"-user", with(secure, "user", "", "password-file", "")...)
 		Refused(t, 8, "denies access", with(secure, "user", "guest")...)
-		Copy(t, with(secure)...)
+		if report := Copy(t, with(secure)...); report.DropsAccess != (side == "from") {
+			t.Fatalf("with rules of access at --%s, the copy reports %+v", side, report)
+		}
 		equal(t, contents(t, fresh), want)
 	}
 	// A password does no harm where none is needed.
 	empty, _ := plainEtcd(t)
-	Copy(t, plain, empty, "--from-user", "root", "--from-password-file", wrong)
+	if Copy(t, plain, empty, "--from-user", "root", "--from-password-file", wrong).DropsAccess {
+		t.Fatal("an open etcd has no rules of access to lose")
+	}
 }

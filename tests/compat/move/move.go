@@ -28,6 +28,7 @@ type Report struct {
 	EndedLeases  int   `json:"ended_leases"`
 	ExactOrder   bool  `json:"exact_order"`
 	BumpRevision int64 `json:"bump_revision"`
+	DropsAccess  bool  `json:"drops_access_rules"`
 	Misfits      []struct{ Key, Lease, Why string }
 }
 

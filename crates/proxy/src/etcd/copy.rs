@@ -65,6 +65,8 @@ pub struct Summary {
     pub is_from_proxy: bool,
     /// Whether the target is a proxy.
     pub is_to_proxy: bool,
+    /// Whether the source was reached with a password or a certificate. Its rules of access are not copied.
+    pub is_source_guarded: bool,
     /// The revision at which the source was read.
     pub from_revision: Revision,
     /// The target's revision.
@@ -133,6 +135,7 @@ impl Plan {
         Summary {
             is_from_proxy: source.server.limits.is_some(),
             is_to_proxy,
+            is_source_guarded: source.server.is_guarded(),
             from_revision: source.revision,
             to_revision: target.revision,
             keys: source.spool.len() - lost().map(|lease| lease.keys).sum::<u64>(),

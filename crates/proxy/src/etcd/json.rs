@@ -75,7 +75,6 @@ struct Gateway {
 
 /// The JSON routes for the services in `grpc`.
 pub(super) fn routes(store: &Store, grpc: Router) -> Router {
-    let descriptors = DescriptorPool::decode(pb::DESCRIPTORS).expect("a test checks the descriptors");
     // Base64 and field names make a request longer.
     let max_body_bytes = max_message_bytes(store).saturating_mul(2);
     let calls = post(answer).fallback(async || {
@@ -83,7 +82,16 @@ pub(super) fn routes(store: &Store, grpc: Router) -> Router {
         failure(&error, false)
     });
     let router = Router::new().route("/v3/{*path}", calls.clone()).route("/v3beta/{*path}", calls);
-    router.with_state(Gateway { grpc, descriptors, max_body_bytes })
+    router.with_state(Gateway { grpc, descriptors: descriptors(), max_body_bytes })
+}
+
+pub(super) fn descriptors() -> DescriptorPool {
+    DescriptorPool::decode(pb::DESCRIPTORS).expect("a test checks the descriptors")
+}
+
+/// The paths of all methods.
+pub(super) fn paths() -> impl Iterator<Item = String> {
+    METHODS.iter().flat_map(|(path, _)| [format!("/v3/{path}"), format!("/v3beta/{path}")])
 }
 
 /// The gRPC method behind `path`, if that is one of these routes.

@@ -50,7 +50,8 @@ impl Health {
         self.0.get().and_then(|(store, _)| store.as_ref()?.stopped().now_or_never()).map_or(Ok(()), Err)
     }
 
-    pub(super) fn routes(self) -> Router {
+    /// The routes that a [`Listener`](crate::Listener) adds to those of its protocol.
+    pub fn routes(self) -> Router {
         let grpc = HealthServer::new(self.clone()).max_decoding_message_size(1024).accept_compressed(Gzip);
         Router::new()
             .route("/health", get(health))

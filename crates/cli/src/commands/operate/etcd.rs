@@ -117,6 +117,9 @@ pub(super) struct Copied {
     exact_order: bool,
     /// The number for `etcdutl snapshot restore --bump-revision`, if the target needs that.
     bump_revision: Option<i64>,
+    /// Whether the source was reached with a password or a certificate. Its users, roles and revocation
+    /// lists are not copied.
+    drops_access_rules: bool,
     misfits: Vec<CopyMisfit>,
 }
 
@@ -244,9 +247,21 @@ fn report(
         ended_leases: summary.ended_leases,
         exact_order: summary.is_order_exact,
         bump_revision: summary.bump_revision,
+        drops_access_rules: summary.is_source_guarded,
         misfits: misfits.iter().map(listed).collect(),
     };
     output.data(&ETCD_COPY.of(&copied), || copied.text(misfits));
+    if summary.is_source_guarded {
+        let consequence = if summary.is_to_proxy {
+            "A proxy gives every client that it admits all rights of its key, and admits revoked certificates: \
+             run one proxy for each role, and replace an authority that has revoked any"
+        } else {
+            "Set up the target's own before clients connect"
+        };
+        output.note(format!(
+            "warning: the source's users, roles and revocation lists are not copied. {consequence}"
+        ));
+    }
     if !misfits.is_empty() {
         return;
     }

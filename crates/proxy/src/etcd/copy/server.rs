@@ -59,6 +59,7 @@ struct Token {
 pub struct Server {
     side: Side,
     has_tls: bool,
+    has_identity: bool,
     channel: Channel,
     login: Option<Credentials>,
     token: RefCell<Option<AsciiMetadataValue>>,
@@ -81,6 +82,7 @@ impl Server {
         let mut server = Self {
             side,
             has_tls: endpoint.uri().scheme_str() == Some("https"),
+            has_identity: access.identity.is_some(),
             channel: endpoint
                 .initial_stream_window_size(WINDOW_BYTES)
                 .initial_connection_window_size(2 * WINDOW_BYTES)
@@ -108,6 +110,11 @@ impl Server {
             limits => Some(limits?),
         };
         Ok(())
+    }
+
+    /// Whether the server has taken a password, or was offered a certificate.
+    pub(super) fn is_guarded(&self) -> bool {
+        self.has_identity || self.token.borrow().is_some()
     }
 
     fn deadline(&self) -> Instant {
