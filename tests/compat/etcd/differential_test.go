@@ -198,6 +198,8 @@ func describe(response answer, err error) string {
 	case *pb.LeaseKeepAliveResponse:
 		r.TTL = min(r.TTL, 1)
 	case *pb.LeaseLeasesResponse:
+		// The lease that held the pieces of a large value ends a moment after the write.
+		r.Leases = slices.DeleteFunc(r.Leases, func(lease *pb.LeaseStatus) bool { return !slices.Contains(leaseIDs, lease.ID) })
 		slices.SortFunc(r.Leases, func(a, b *pb.LeaseStatus) int { return cmp.Compare(a.ID, b.ID) })
 	}
 	text := fmt.Sprint(response)

@@ -62,7 +62,9 @@ func (g *generator) putValue(key string) []byte {
 	return value
 }
 
-func (g *generator) lease() int64 { return []int64{1, 2, 3, 1 << 62}[g.IntN(4)] }
+var leaseIDs = []int64{1, 2, 3, 1 << 62}
+
+func (g *generator) lease() int64 { return leaseIDs[g.IntN(len(leaseIDs))] }
 
 // someRevision favours the edges of the history.
 func (g *generator) someRevision() int64 {
