@@ -26,7 +26,8 @@ type Terms = (String, u64);
 enum Request {
     /// Only the two parties may ask.
     Show { deal: String },
-    /// Returns the tokens to the seller. Anyone may ask after the deadline, but only a party sees the deal.
+    /// Returns the tokens to the seller. Anyone may ask after the deadline, or once the seller is removed.
+    /// Only a party sees the deal.
     Refund { deal: String },
 }
 
@@ -81,7 +82,9 @@ fn handle(ledger: &mut Ledger, request: Request) -> Result<Option<Deal>> {
     match request {
         Request::Show { .. } => need(is_party, "only the seller and the buyer may see a deal")?,
         Request::Refund { .. } => {
-            need(ledger.time_ms() > deal.until_ms, "the deadline has not passed")?;
+            let is_over =
+                ledger.time_ms() > deal.until_ms || ledger.client_of(deal.seller).1 == Standing::Removed;
+            need(is_over, "the deadline has not passed")?;
             close(ledger, id, &mut deal, State::Refunded)?;
             transfer(ledger, &deal.goods, deal.seller)?;
         }
@@ -118,6 +121,9 @@ fn receive(ledger: &mut Ledger, token: &str, Message::Paid { from, amount, note 
             need(paid == deal.price && want == deal.goods, "the offer has other terms")?;
             need(ledger.time_ms() <= deal.until_ms, "the deadline has passed")?;
             close(ledger, &id, &mut deal, State::Settled)?;
+            // A thief of the seller's key may have made the offer.
+            let is_barred = matches!(ledger.client_of(deal.seller).1, Standing::Frozen | Standing::Removed);
+            need(!is_barred, "the seller is frozen or removed")?;
             transfer(ledger, &deal.price, deal.seller)?;
             transfer(ledger, &deal.goods, deal.buyer)
         }
@@ -214,9 +220,24 @@ mod tests {
             ledger.at("cash").call(BUYER, from(STRANGER)).unwrap_err(),
             "escrow: the offer is from another seller"
         );
-        ledger.set_standing(SELLER, Standing::Removed);
-        assert!(ledger.call(BUYER, from(SELLER)).unwrap_err().starts_with("cash: "));
+        for standing in [Standing::Frozen, Standing::Removed] {
+            ledger.set_standing(SELLER, standing);
+            assert_eq!(
+                ledger.call(BUYER, from(SELLER)).unwrap_err(),
+                "escrow: the seller is frozen or removed"
+            );
+        }
         assert_eq!(balances(&mut ledger), json!([[0, 40], [2_000, 0]]));
+    }
+
+    #[test]
+    fn only_a_removal_ends_an_offer_early() {
+        let (mut ledger, refund) = (offered(), json!({ "refund": { "deal": "d7" } }));
+        ledger.at("escrow").set_standing(SELLER, Standing::Frozen);
+        assert_eq!(ledger.call(STRANGER, refund.clone()).unwrap_err(), "the deadline has not passed");
+        ledger.set_standing(SELLER, Standing::Removed);
+        assert_eq!(ledger.call(STRANGER, refund), Ok(Value::Null));
+        assert_eq!(balances(&mut ledger), json!([[0, 50], [2_000, 0]]));
     }
 
     #[test]

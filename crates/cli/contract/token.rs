@@ -1,5 +1,5 @@
 //! A token. Clients with the role `issuer` make new units. Every holder can pass its own on, to a client or to
-//! another contract.
+//! another contract. Once operators have removed a client, an issuer can give its units to anybody.
 
 pub mod quorate;
 
@@ -19,8 +19,9 @@ enum Request {
     Transfer { to: Key, amount: u64 },
     /// Like `Transfer`, to the contract `to`, which must accept the message `{"paid":{from,amount,note}}`.
     Pay { to: String, amount: u64, note: Value },
-    /// Moves what was paid to `key` before it became a client's key to that client. Returns the amount.
-    Collect { key: Key },
+    /// Moves what was paid to `key` before it became a client's key to that client. With `to`, an issuer moves
+    /// the whole balance of that client, which must be removed, on to another. Returns the amount.
+    Collect { key: Key, to: Option<Key> },
     /// The caller's balance. An issuer may ask for another's.
     Balance { of: Option<Key> },
     /// The sum of all balances.
@@ -45,12 +46,21 @@ fn handle(ledger: &mut Ledger, request: Request) -> Result<u64> {
             add(ledger, "supply", amount)?;
             add(ledger, &own, amount)
         }
-        Request::Transfer { to, amount } => shift(ledger, &own, &payee(ledger, to)?, amount),
+        Request::Transfer { to, amount } => shift(ledger, &own, &account(payee(ledger, to)?), amount),
         Request::Pay { to, amount, note } => {
             ledger.send(&to, &json!({ "paid": { "from": caller, "amount": amount, "note": note } }))?;
             shift(ledger, &own, &held_by(&to), amount)
         }
-        Request::Collect { key } => collect(ledger, key, ledger.client_of(key).0),
+        Request::Collect { key, to } => {
+            let (client, standing) = ledger.client_of(key);
+            let paid = collect(ledger, key, client)?;
+            let Some(to) = to else { return Ok(paid) };
+            ledger.need_role("issuer")?;
+            if standing != Standing::Removed {
+                return Err("only the balance of a removed client can go to another".into());
+            }
+            collect(ledger, client, payee(ledger, to)?)
+        }
         Request::Balance { of } => {
             let holder = of.map_or(caller, |key| ledger.client_of(key).0);
             if holder != caller {
@@ -65,7 +75,8 @@ fn handle(ledger: &mut Ledger, request: Request) -> Result<u64> {
 /// A message spends only what its sender holds, whoever has signed the transaction.
 fn receive(ledger: &mut Ledger, from: &str, message: Message) -> Result<()> {
     let (to, amount) = match message {
-        Message::Transfer { to, amount } => (payee(ledger, to)?, amount),
+        // A contract must be able to pay what it owes, even to a removed client. An issuer collects that.
+        Message::Transfer { to, amount } => (account(ledger.client_of(to).0), amount),
         Message::Pay { to, amount, note } => {
             ledger.send(&to, &json!({ "paid": { "from": from, "amount": amount, "note": note } }))?;
             (held_by(&to), amount)
@@ -86,10 +97,10 @@ fn held_by(contract: &str) -> String {
     ["held/", contract].concat()
 }
 
-fn payee(ledger: &Ledger, key: Key) -> Result<String> {
+fn payee(ledger: &Ledger, key: Key) -> Result<Key> {
     match ledger.client_of(key) {
         (_, Standing::Removed) => Err("the payee has been removed from the ledger".into()),
-        (client, _) => Ok(account(client)),
+        (client, _) => Ok(client),
     }
 }
 
@@ -178,6 +189,26 @@ mod tests {
         assert!(ledger.call(BANK, transfer(SHOP, 1)).unwrap_err().contains("removed"));
         let astray = json!({ "pay": { "to": "typo", "amount": 1, "note": null } });
         assert_eq!(ledger.call(BANK, astray).unwrap_err(), "typo: the ledger has no such contract");
+    }
+
+    #[test]
+    fn only_an_issuer_moves_a_balance_and_only_that_of_a_removed_client() {
+        let (mut ledger, [second, heir]) = (issued(100), [Key([3; 32]), Key([4; 32])]);
+        let collect = |to: Key| json!({ "collect": { "key": second, "to": to } });
+        assert_eq!(ledger.call(BANK, transfer(SHOP, 60)), Ok(json!(40)));
+        assert_eq!(ledger.call(BANK, transfer(second, 10)), Ok(json!(30)));
+        ledger.rotate(SHOP, second);
+        for standing in [Standing::Valid, Standing::Frozen] {
+            ledger.set_standing(SHOP, standing);
+            assert!(ledger.call(BANK, collect(heir)).unwrap_err().starts_with("only the balance"));
+        }
+        ledger.set_standing(SHOP, Standing::Removed);
+        assert!(ledger.call(heir, collect(heir)).unwrap_err().starts_with("this needs the role"));
+        assert!(ledger.call(BANK, collect(SHOP)).unwrap_err().starts_with("the payee"));
+        for collected in [70, 0] {
+            assert_eq!(ledger.call(BANK, collect(heir)), Ok(json!(collected)));
+        }
+        assert_eq!(ledger.call(heir, json!({ "balance": {} })), Ok(json!(70)));
     }
 
     #[test]

@@ -104,7 +104,7 @@ fn a_build_points_out_a_changed_sdk_and_hidden_settings() {
 fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
     let Some(mut place) = with_rust() else { return };
     let dev = follow(&mut place, include_str!("../../../../docs/develop/contracts.md"));
-    assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 19);
+    assert_eq!(document(&place, "contract test tokens")["calls"].as_array().unwrap().len(), 29);
     has(&place.fail(&["contract", "query", "tokens", "request.json"], 5).to_string(), &["--file FILE"]);
     let too_many = format!(r#"{{"issue":{{"amount":{}}}}}"#, u64::MAX);
     has(

@@ -339,7 +339,17 @@ async fn change_client(
                  KEY",
             ));
     }
-    council.decide(change(key)).await
+    let change = change(key);
+    // The removal of a stolen key must not fail for a warning.
+    if matches!(change, AccessChange::RemoveClient(_))
+        && council.access().contracts().await.is_ok_and(|all| !all.is_empty())
+    {
+        context.output.note(
+            "warning: tokens and other holdings in contracts stay with a removed client; docs/operate/theft.md \
+             says how to recover them",
+        );
+    }
+    council.decide(change).await
 }
 
 async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>) -> Result {
