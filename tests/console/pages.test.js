@@ -201,6 +201,15 @@ test("sealed values are marked, and a disclosure shows one as text", async () =>
   await shows(page, ".notice", "The sender is not the author");
   await shows(page, ".sealed", "Sealed for 1 reader");
   await shows(page, ".sealed", "Sealed and detached, 178");
+
+  await operate("client", "add", "author", publicKeyText(author.publicKey));
+  await operate("client", "remove", "author");
+  const read = await ledger.execute([op.get("deal/17")]);
+  await go(page, "blocks");
+  await go(page, "verify");
+  await choose(file("read.json", (await disclose(ledger, read.receipt, [reader])).toFile()));
+  await shows(page, ".notice", "A read does not prove who wrote the value");
+  await shows(page, ".card", /author .*\(removed in block/);
 });
 
 test("proof files of every kind verify while all replicas are down", async () => {

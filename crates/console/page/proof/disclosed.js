@@ -10,29 +10,32 @@ import { exactSize, moment, number } from "../ui/words.js";
 /**
  * @param {import("../sdk/index.js").VerifiedDisclosure} disclosed
  * @param {import("./proven.js").SenderView} sender
+ * @param {ReturnType<typeof import("./author.js").authorView>} named
  * @param {import("../ui/dom.js").Child} transaction The card of the receipt's transaction.
  * @returns {import("./proven.js").Statement}
  */
-export function disclosedStatement(disclosed, sender, transaction) {
+export function disclosedStatement(disclosed, sender, named, transaction) {
   const { kind, value, author, height, isRead, sealedOn, receipt } = disclosed;
   const block = `block ${number(height)}`;
   const isForeign = !isRead && hex(disclosed.sender) !== hex(author);
   const facts = fields([
     [kind === "key" ? "Key" : "Topic", name(disclosed.name)],
     ["Size", exactSize(value.length)],
-    ["Author", sender(author)],
+    ["Author", named(author)],
     ["Author’s key", wholeKey(author)],
     [isRead ? "Read by" : "Written by", sender(disclosed.sender)],
     ["Block", [link(to.block(height), block), `, ${moment(receipt.timeMs)}`]],
     ["Sealed on", hex(sealedOn) !== hex(receipt.header.ledger) && ["the ledger ", wholeHash(sealedOn)]],
   ]);
   const checked = "This browser checked the author’s signature for this name, and that the author sealed this value.";
-  const read = "A get proves that the key held the value in this block, but not who wrote it there, or when. ";
+  const read = "A get proves that the key held the value at one moment of this block, perhaps not at its end. ";
   return {
     title: isRead ? `The key held this sealed value in ${block}.` : `This sealed value was written in ${block}.`,
     card: [
       isForeign &&
         notice("warning", "The sender is not the author.", "One key sealed the value, and another wrote it."),
+      isRead &&
+        notice("warning", "A read does not prove who wrote the value.", "Somebody may have put back a withdrawn one."),
       card(
         "The disclosed value",
         verified(),

@@ -7,6 +7,7 @@ import { card, cardHeader, heading, link, linkButton, seal, verified } from "../
 import { to } from "../ui/routes.js";
 import { wholeStoredValue } from "../ui/sealed.js";
 import { count, moment, number, ordinal, sentence, shortKey } from "../ui/words.js";
+import { authorView } from "./author.js";
 import { disclosedStatement } from "./disclosed.js";
 import { deedsOf } from "./operations.js";
 import { leaseFields, rightsFields, topicFields, valueFields } from "./state.js";
@@ -123,14 +124,14 @@ const aside = (title, ...body) => h("section.card.aside", null, cardHeader(title
 
 /** Returns the view of a proof, whose file has `text`. @param {import("../sdk/index.js").Ledger} ledger @param {AbortSignal} signal @param {string | null} wanted The anchor of operations to show. */
 export function provenView(ledger, signal, wanted = null) {
-  const [sender, steps] = [senderView(ledger, signal), proofCard()];
+  const [sender, author, steps] = [senderView(ledger, signal), authorView(ledger, signal), proofCard()];
   /**
    * @param {Proof} proof For a disclosure, its receipt.
    * @param {{ text: () => string, fileName: string, actions: Child, disclosed?: import("../sdk/index.js").VerifiedDisclosure }} file
    */
   return (proof, { text, fileName, actions, disclosed }) => {
     const said = disclosed
-      ? disclosedStatement(disclosed, sender, provenCard(disclosed.receipt, sender, "Its transaction"))
+      ? disclosedStatement(disclosed, sender, author, provenCard(disclosed.receipt, sender, "Its transaction"))
       : statementOf(proof, sender, wanted);
     const sealedOn = hex(disclosed?.sealedOn ?? proof.header.ledger);
     const options = sealedOn === hex(proof.header.ledger) ? "" : ` --sealed-on ${sealedOn}`;

@@ -36,7 +36,7 @@ export const leaseFields = (lease, sender) =>
   ]);
 
 /** @param {import("../sdk/index.js").KeyRights} rights */
-function standing({ record, operatorRecord }) {
+export function standing({ record, operatorRecord }) {
   if (record?.removed) return ["removed in ", block(record.changed)];
   if (record?.frozen) return ["frozen in ", block(record.changed)];
   if (typeof record?.endsMs === "bigint") {

@@ -3,7 +3,7 @@
 use super::Service;
 use super::body::{Json, Text};
 use super::bytes::split;
-use super::operations::{Flat, Held};
+use super::operations::{Flat, Held, revision};
 use super::problem::{Problem, beginning};
 use super::writes::Outcome;
 use axum::extract::State;
@@ -13,6 +13,7 @@ use quorate_client::{
 };
 use quorate_proof::sealed::{Name, VerifiedDisclosure};
 use quorate_proof::{Facts, ProofFile, ProofFileError, Subject, VerifiedProof};
+use quorate_types::effects::EffectKind;
 use quorate_types::state::split_namespace;
 use quorate_types::{coord, operation};
 use serde::{Deserialize, Serialize};
@@ -79,12 +80,19 @@ pub(super) struct Proven {
     topic: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     topic_hex: Option<String>,
-    /// Who has sealed a disclosed value.
+    /// Who has sealed a disclosed value. Unless `sent_by_author`, this key may have been revoked before it did.
     #[serde(skip_serializing_if = "Option::is_none")]
     author: Option<String>,
     /// Whether the transaction has only read the disclosed value.
     #[serde(skip_serializing_if = "Option::is_none")]
     read: Option<bool>,
+    /// For such a read: the place of the write that it has found. A read does not prove who sent that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<String>,
+    /// Whether the author has written the disclosed value by this transaction. Otherwise somebody may have put
+    /// back what the author had withdrawn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sent_by_author: Option<bool>,
     /// True if `key` and `value` are those of an internal record, and not what a client has written.
     #[serde(skip_serializing_if = "Option::is_none")]
     internal: Option<bool>,
@@ -140,8 +148,9 @@ fn refused(error: ProofFileError) -> Problem {
 }
 
 fn proven(trust: &TrustRoot, text: &str, sealed_on: &[LedgerId]) -> Result<Proven, Problem> {
-    let VerifiedProof { facts, header, .. } =
-        ProofFile::from_json(text).and_then(|file| file.verify(trust, sealed_on)).map_err(refused)?;
+    let file = ProofFile::from_json(text).map_err(refused)?;
+    let read_at = read_revision(&file);
+    let VerifiedProof { facts, header, .. } = file.verify(trust, sealed_on).map_err(refused)?;
     Ok(match facts {
         Facts::Receipt(receipt, verified) => {
             let done = ProvenOutcome { receipt, verified };
@@ -158,9 +167,21 @@ fn proven(trust: &TrustRoot, text: &str, sealed_on: &[LedgerId]) -> Result<Prove
             let sender = Some(public_key_to_text(&rights.key));
             Proven { sender, may_send, may_read, ..Proven::at("rights", &header) }
         }
-        Facts::Disclosure(value, verified) => Proven::at("disclosure", &header).with_sealed(value, verified),
+        Facts::Disclosure(value, verified) => {
+            Proven { revision: read_at, ..Proven::at("disclosure", &header) }.with_sealed(value, verified)
+        }
         _ => return Err(refused(ProofFileError::NoProof(String::new()))),
     })
+}
+
+/// If `file` discloses a read, the revision of the value that it has returned.
+fn read_revision(file: &ProofFile) -> Option<String> {
+    let ProofFile::Disclosure(disclosure) = file else { return None };
+    let effects = disclosure.receipt.transaction.transaction.effects(&disclosure.receipt.result);
+    match effects.into_iter().find(|effect| effect.operation == disclosure.operation)?.kind {
+        EffectKind::Read(found) => found.map(|found| revision(found.height, found.index)),
+        _ => None,
+    }
 }
 
 impl Proven {
@@ -210,7 +231,8 @@ impl Proven {
     fn with_sealed(self, value: Vec<u8>, verified: VerifiedDisclosure) -> Self {
         let [author, sender] = [verified.author, verified.sender].map(|key| Some(public_key_to_text(&key)));
         let keyed = self.with_key(operation::APP, verified.name.bytes(), Some(value));
-        let proven = Self { author, sender, read: Some(verified.is_read), ..keyed };
+        let sent_by_author = Some(!verified.is_read && author == sender);
+        let proven = Self { author, sender, sent_by_author, read: Some(verified.is_read), ..keyed };
         match verified.name {
             Name::Key(_) => proven,
             _ => Self { key: None, key_hex: None, topic: proven.key, topic_hex: proven.key_hex, ..proven },

@@ -58,7 +58,7 @@ pub(crate) enum Command {
     /// that and the genesis can read the value and verify it. It opens no other sealed value.
     #[command(
         mut_arg("open", |open| open.required(true)),
-        after_help = "Example:\n  quorate kv get deals/17 --open reader.pem --receipt r.json\n  quorate receipt \
+        after_help = "Example:\n  quorate kv put deals/17 40 --for bob --receipt r.json\n  quorate receipt \
                       disclose r.json --open reader.pem > deal.json\n  quorate receipt verify deal.json"
     )]
     Disclose {
@@ -158,7 +158,7 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &
     }
     let trust = context.trust()?;
     let (proof, claim) = (read(path)?, notarised.map(|file| Claim::of(file, &trust)).transpose()?);
-    let ledger = proof.ledger();
+    let (ledger, read_at) = (proof.ledger(), disclosure::read_revision(&proof));
     let VerifiedProof { facts, signed_by, needed, .. } =
         proof.verify(&trust, sealed_on).map_err(|error| {
             disclosure::advised(
@@ -198,7 +198,9 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &
             let found = RightsVerified { rights: Rights::of(&rights), valid: signed.valid() };
             signed.print(context, &RIGHTS_VERIFY.of(&found), &rights_text(&rights), None);
         }
-        (Facts::Disclosure(value, proven), None) => disclosure::print(context, &signed, &value, &proven),
+        (Facts::Disclosure(value, proven), None) => {
+            disclosure::print(context, &signed, &value, &proven, read_at)
+        }
         (Facts::Expiry(..), Some(claim)) => {
             return Err(claim.refused("it is about a transaction that never ran"));
         }

@@ -10,11 +10,12 @@ use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::time;
 use crate::schema::{Hash, Time};
-use quorate_api::json::Bytes;
+use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::{DisclosureError, SealError};
 use quorate_client::{ErrorCode, public_key_to_text};
 use quorate_proof::sealed::VerifiedDisclosure;
 use quorate_proof::{ProofFile, ProofFileError};
+use quorate_types::effects::EffectKind;
 use serde_json::Value;
 use std::path::Path;
 
@@ -63,8 +64,25 @@ pub(super) fn advised(failure: Failure, error: &ProofFileError, is_of_this_ledge
     }
 }
 
-pub(super) fn print(context: &Context, signed: &Signed<'_>, value: &[u8], proven: &VerifiedDisclosure) {
-    let trust = signed.trust;
+/// If `file` discloses a read, the revision of the value that it has returned.
+pub(super) fn read_revision(file: &ProofFile) -> Option<String> {
+    let ProofFile::Disclosure(disclosure) = file else { return None };
+    let effects = disclosure.receipt.transaction.transaction.effects(&disclosure.receipt.result);
+    match effects.into_iter().find(|effect| effect.operation == disclosure.operation)?.kind {
+        EffectKind::Read(found) => found.map(|found| revision(found.height, found.index)),
+        _ => None,
+    }
+}
+
+/// `read_at` comes from [`read_revision`].
+pub(super) fn print(
+    context: &Context,
+    signed: &Signed<'_>,
+    value: &[u8],
+    proven: &VerifiedDisclosure,
+    read_at: Option<String>,
+) {
+    let (trust, sent_by_author) = (signed.trust, !proven.is_read && proven.sender == proven.author);
     let names = KeyNames::in_genesis(trust, [proven.author, proven.sender]);
     let (name, block) = (&proven.name, &proven.receipt);
     let found = DISCLOSURE_VERIFY.of(&Disclosed {
@@ -75,6 +93,8 @@ pub(super) fn print(context: &Context, signed: &Signed<'_>, value: &[u8], proven
         author_name: names.get(&proven.author).map(str::to_owned),
         commitment: Hash::of(proven.commitment),
         read: proven.is_read,
+        revision: read_at.clone(),
+        sent_by_author,
         txid: Hash::of(block.id),
         height: block.height.get(),
         block_time: Time::of(block.time.0),
@@ -91,8 +111,22 @@ pub(super) fn print(context: &Context, signed: &Signed<'_>, value: &[u8], proven
             format!("  value    {:?}", for_terminal(value)),
             format!("  author   {}", names.beside(&proven.author)),
         ];
-        if !proven.is_read && proven.sender != proven.author {
-            lines.push(format!("  sender   {}, who is not the author", names.beside(&proven.sender)));
+        let part = match (proven.is_read, sent_by_author) {
+            (true, _) => "has only read the value",
+            (false, true) => "is the author",
+            (false, false) => "is not the author",
+        };
+        lines.push(format!("  sender   {}, who {part}", names.beside(&proven.sender)));
+        lines.extend(
+            read_at
+                .iter()
+                .map(|at| format!("  written  at revision {at}; a read does not prove who wrote it")),
+        );
+        if !sent_by_author {
+            lines.push(
+                "  caution  the author may have withdrawn the value, or its key may have been revoked"
+                    .to_owned(),
+            );
         }
         lines.push(format!("  ledger   {} {}", word(&trust.genesis().name), trust.ledger()));
         if proven.sealed_on != trust.ledger() {

@@ -229,6 +229,12 @@ pub(super) struct Disclosed {
     pub(super) commitment: Hash,
     /// Whether the transaction has read the value, rather than written it.
     pub(super) read: bool,
+    /// For a read: the place of the write that it has found. A read does not prove who sent that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) revision: Option<String>,
+    /// Whether the author has written the value by this transaction. Only that proves that its key was valid.
+    pub(super) sent_by_author: bool,
     pub(super) txid: Hash,
     pub(super) height: u64,
     pub(super) block_time: Time,
