@@ -40,8 +40,8 @@ pub(crate) struct Watch {
     /// Command to run for each event; the runs never overlap
     ///
     /// It gets the environment variables QUORATE_WATCH_EVENT, _ID, _HEIGHT, _REV, _KEY (the key, topic or
-    /// contract), _KEY_HEX, _VALUE (the value, entry or request), _INDEX (that of an entry) and _AUTHOR (that
-    /// of an opened value). With --open, the event is `unopened` if the value does not open.
+    /// contract), _KEY_HEX, _VALUE (the value, entry or request), _INDEX (that of an entry), and _AUTHOR and
+    /// _AUTHOR_STATE (of an opened value). With --open, the event is `unopened` if the value does not open.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
 }

@@ -111,10 +111,13 @@ impl Call<'_> {
 
     async fn run(&self, mut guard: tokio::process::Command) -> std::io::Result<ExitStatus> {
         let Event { kind, key, value, revision, index, .. } = self.event;
+        let sealed =
+            |field: &str| self.event.document["sealed"][field].as_str().unwrap_or_default().to_owned();
         guard
             .env("QUORATE_WATCH_EVENT", kind)
             .env("QUORATE_WATCH_ID", self.id)
-            .env("QUORATE_WATCH_AUTHOR", self.event.document["sealed"]["author"].as_str().unwrap_or_default())
+            .env("QUORATE_WATCH_AUTHOR", sealed("author"))
+            .env("QUORATE_WATCH_AUTHOR_STATE", sealed("author_state"))
             .env("QUORATE_WATCH_KEY_HEX", hex::encode(key))
             .env("QUORATE_WATCH_HEIGHT", self.height.to_string())
             .env("QUORATE_WATCH_REV", revision.as_deref().unwrap_or_default())

@@ -82,6 +82,10 @@ impl<'a> Feed<'a> {
         self.position.height
     }
 
+    pub(crate) fn has_cursor(&self) -> bool {
+        self.cursor.is_some()
+    }
+
     /// Waits for the result of `next`, through any outage.
     pub(crate) async fn wait<T>(&mut self, next: impl AsyncFnMut() -> Result<T, ClientError>) -> Result<T> {
         let mut next = std::pin::pin!(after_outages(self.context, next));

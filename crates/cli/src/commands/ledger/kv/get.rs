@@ -3,7 +3,7 @@
 use super::documents::{Got, KV_GET, Proof};
 use crate::checks::has_keys;
 use crate::commands::ledger::receipt::write_proof;
-use crate::commands::ledger::sealing::{Item, Open, Opening, does_not_open};
+use crate::commands::ledger::sealing::{Authors, Item, Open, Opening, does_not_open, judge_authors};
 use crate::context::Context;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
@@ -235,17 +235,18 @@ async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result<Fo
 
 async fn print(context: &Context, client: &Client, name: &[u8], found: Found, opening: &Opening) -> Result {
     let Found { stored: found, consistency, proof, block: (height, block_time) } = found;
-    let item = opening.item(&Name::key(name), found.value);
+    let mut item = opening.item(&Name::key(name), found.value);
+    judge_authors(&mut Authors::default(), client, proof.is_some().then_some(height), vec![&mut item]).await;
+    let output = if item.is_doubtful() { context.output.loud() } else { context.output };
     match &item {
         Item::Unopened(why) => return Err(does_not_open(&format!("the value of {}", quoted(name)), *why)),
         _ if context.output.is_json() => {}
         Item::Stored(value) if is_sealed(value) => {
             context.output.note("this value is sealed; to read it: --open FILE")
         }
-        _ => item
-            .state(&KeyNames::of(client, item.author()).await)
-            .into_iter()
-            .for_each(|by| context.output.note(by)),
+        _ => {
+            item.state(&KeyNames::of(client, item.author()).await).into_iter().for_each(|by| output.note(by))
+        }
     }
     let got = Got {
         key: Bytes::of(name),

@@ -2,7 +2,7 @@
 
 use super::documents::{Changed, KV_WATCH};
 use crate::checks::has_keys;
-use crate::commands::ledger::sealing::{Item, Open};
+use crate::commands::ledger::sealing::{Checks, Item, Open};
 use crate::context::Context;
 use crate::escape::{quoted, shell_word, shown};
 use crate::failure::Result;
@@ -40,7 +40,7 @@ pub(super) async fn follow(
     if let Some(gap) = &gap {
         context.output.loud().note(format!("warning: {gap}. To see which keys still exist: quorate kv list"));
     }
-    let mut names = KeyNames::default();
+    let (mut names, mut checks) = (KeyNames::default(), Checks::new(context.output, &client, &opening));
     loop {
         let BlockChanges { height, changes: mut found, .. } =
             feed.wait(async || changes.next_block().await).await?;
@@ -48,14 +48,17 @@ pub(super) async fn follow(
         if context.output.shows_names() {
             names.add(&client, found.iter().filter_map(|(_, sender)| *sender)).await;
         }
+        let mut items = Vec::from_iter(found.iter().map(|(change, _)| {
+            change.value.clone().map(|stored| opening.item(&Name::key(&change.key[..]), stored))
+        }));
+        checks.block(&mut feed, height, items.iter_mut().flatten().collect()).await?;
         let (mut events, mut writes) = (Vec::new(), 0);
-        for (change, sender) in found {
+        for ((change, sender), item) in found.into_iter().zip(items) {
             let place =
                 if change.is_expiry() { Place::Expiry(change.key.clone()) } else { Place::Number(writes) };
             writes += u64::from(!change.is_expiry());
-            let item = change.value.clone().map(|stored| opening.item(&Name::key(&change.key[..]), stored));
             if let Some(item) = item.as_ref().filter(|_| raw) {
-                item.warn_if_left_out(context.output, &format!("the value of {}", quoted(&change.key)));
+                item.warn_if_raw_hides(context.output, &format!("the value of {}", quoted(&change.key)));
             }
             let expiries = (complete_from, gap.is_some());
             let mut event =

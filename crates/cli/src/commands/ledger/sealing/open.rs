@@ -1,5 +1,6 @@
 //! `--open`: reads sealed values.
 
+use super::authors::{Authors, Standing};
 use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::output::Output;
@@ -7,9 +8,10 @@ use crate::schema::Hash;
 use crate::values;
 use clap::Args;
 use quorate_api::json::Bytes;
-use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Opened, Opener, ReaderKey, SealError};
-use quorate_client::{LedgerId, PublicKey, public_key_to_text};
+use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Opened, Opener, Reader, ReaderKey, SealError};
+use quorate_client::{Client, LedgerId, PublicKey, public_key_to_text};
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use utoipa::ToSchema;
 
@@ -46,7 +48,7 @@ impl Open {
     /// Reads the files. `ledger` is the id of the ledger that is read.
     pub(crate) fn read(&self, ledger: LedgerId) -> Result<Opening> {
         if self.open.is_empty() {
-            return Ok(Opening(None));
+            return Ok(Opening(None, Vec::new()));
         }
         let keys = self.open.iter().map(ReaderKey::read_file).collect::<Result<Vec<_>, _>>()?;
         let mut opener =
@@ -54,18 +56,47 @@ impl Open {
         for path in &self.detached {
             opener = opener.with_box(values::read_at_most(path, MAX_BOX_BYTES, "a box")?);
         }
-        Ok(Opening(Some(opener)))
+        Ok(Opening(Some(opener), keys.iter().map(|key| key.public()).collect()))
     }
 }
 
 /// Opens values, or without `--open` passes them on.
-pub(crate) struct Opening(pub(crate) Option<Opener>);
+pub(crate) struct Opening(pub(crate) Option<Opener>, Vec<Reader>);
 
 impl Opening {
+    /// The author of an opened item counts as unproven until [`judge_authors`] has seen it.
     pub(crate) fn item(&self, name: &Name, stored: Vec<u8>) -> Item {
         match &self.0 {
-            Some(opener) => opener.open(&stored, name).map_or_else(Item::Unopened, Item::Opened),
+            Some(opener) => opener
+                .open(&stored, name)
+                .map_or_else(Item::Unopened, |opened| Item::Opened(opened, Standing::unproven())),
             None => Item::Stored(stored),
+        }
+    }
+
+    /// Whether `--open` has named the secret half of `reader`.
+    pub(super) fn has(&self, reader: &Reader) -> bool {
+        self.1.contains(reader)
+    }
+}
+
+/// Gives each opened item the standing of its author. `proven_at` is the block that proves the items, if one does.
+pub(crate) async fn judge_authors(
+    authors: &mut Authors,
+    client: &Client,
+    proven_at: Option<u64>,
+    items: Vec<&mut Item>,
+) {
+    let keys = BTreeSet::from_iter(items.iter().filter_map(|item| item.author()));
+    if keys.is_empty() {
+        return;
+    }
+    let known = authors.look_up(client, keys, proven_at).await;
+    for item in items {
+        if let Item::Opened(opened, standing) = item
+            && let Some(found) = known.get(&opened.author)
+        {
+            standing.clone_from(found);
         }
     }
 }
@@ -85,13 +116,19 @@ pub(crate) struct Sealing {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SealedBy {
     author: String,
+    /// How the author's key stands now: a `state` of `client show`, or `unproven`.
+    author_state: &'static str,
+    /// Present if the key may be in other hands, such as "removed in block 39". A seal has no time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    author_warning: Option<String>,
     commitment: Hash,
 }
 
 /// A value or an entry, as a command passes it on.
 pub(crate) enum Item {
     Stored(Vec<u8>),
-    Opened(Opened),
+    Opened(Opened, Standing),
     /// Its bytes are left out, so that nobody takes a plain value for one that its author has sealed.
     Unopened(SealError),
 }
@@ -99,13 +136,18 @@ pub(crate) enum Item {
 impl Item {
     pub(crate) fn bytes(&self) -> &[u8] {
         match self {
-            Self::Stored(value) | Self::Opened(Opened { value, .. }) => value,
+            Self::Stored(value) | Self::Opened(Opened { value, .. }, _) => value,
             Self::Unopened(_) => &[],
         }
     }
 
     pub(crate) const fn author(&self) -> Option<PublicKey> {
-        if let Self::Opened(opened) = self { Some(opened.author) } else { None }
+        if let Self::Opened(opened, _) = self { Some(opened.author) } else { None }
+    }
+
+    /// Whether its author's name must not stand alone.
+    pub(crate) fn is_doubtful(&self) -> bool {
+        matches!(self, Self::Opened(_, standing) if standing.warning.is_some())
     }
 
     /// The kind of a watch's event, if it is `usual` otherwise.
@@ -121,8 +163,13 @@ impl Item {
     pub(crate) fn sealing(&self) -> Sealing {
         match self {
             Self::Stored(_) => Sealing::default(),
-            Self::Opened(Opened { author, commitment, .. }) => {
-                let by = SealedBy { author: public_key_to_text(author), commitment: Hash::of(commitment) };
+            Self::Opened(Opened { author, commitment, .. }, standing) => {
+                let by = SealedBy {
+                    author: public_key_to_text(author),
+                    author_state: standing.state,
+                    author_warning: standing.warning.clone(),
+                    commitment: Hash::of(commitment),
+                };
                 Sealing { sealed: Some(by), unopened: None }
             }
             Self::Unopened(why) => Sealing { sealed: None, unopened: Some(why.to_string()) },
@@ -133,7 +180,10 @@ impl Item {
     pub(crate) fn state(&self, names: &KeyNames) -> Option<String> {
         match self {
             Self::Stored(_) => None,
-            Self::Opened(opened) => Some(format!("sealed by {}", names.author(&opened.author))),
+            Self::Opened(opened, standing) => {
+                let warning = standing.warning.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
+                Some(format!("sealed by {}{warning}", names.author(&opened.author)))
+            }
             Self::Unopened(why) => Some(format!("not opened: {why}")),
         }
     }
@@ -144,9 +194,12 @@ impl Item {
     }
 
     /// Raw output has no place for a mark. `what` names the item.
-    pub(crate) fn warn_if_left_out(&self, output: Output, what: &str) {
+    pub(crate) fn warn_if_raw_hides(&self, output: Output, what: &str) {
         if let Self::Unopened(why) = self {
             output.loud().note(format!("warning: {what} is left out: {why}"));
+        } else if self.is_doubtful() {
+            let state = self.state(&KeyNames::default()).unwrap_or_default();
+            output.loud().note(format!("warning: {what} is {state}"));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `quorate topic read`: lists the entries of a topic, with or without a proof.
 
 use super::documents::{ReadEntry, ReadHead, TOPIC_READ};
-use crate::commands::ledger::sealing::{Item, Opening};
+use crate::commands::ledger::sealing::{Authors, Item, Opening, judge_authors};
 use crate::context::Context;
 use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
@@ -38,6 +38,9 @@ struct Printed {
     /// `None` if the output is raw.
     list: Option<Listing<'static, ReadEntry, Tail>>,
     names: Option<KeyNames>,
+    sealers: Authors,
+    /// The block that proves the entries.
+    proven_at: Option<u64>,
     /// The index after the last entry.
     next: u64,
 }
@@ -54,7 +57,7 @@ impl Read<'_> {
         let pager = self.client.pager().await;
         let mut pages =
             Pages::begin(pager, self.limit, page, ask, |answer| &mut answer.topic_entries).await?;
-        let mut printed = self.begin(source(self.context, &pages.endpoint, &pages.pager));
+        let mut printed = self.begin(source(self.context, &pages.endpoint, &pages.pager), None);
         while let Some(entries) = pages.next().await? {
             self.print(&mut printed, &entries, false).await;
         }
@@ -71,7 +74,8 @@ impl Read<'_> {
         self.context.output.note(format!("proven: the topic as of block {height}"));
         let mut must_warn = !self.raw;
         let consistency = if is_current { "current" } else { "proven" };
-        let mut printed = self.begin(Source { height, consistency, current: is_current, unproven: None });
+        let mut printed =
+            self.begin(Source { height, consistency, current: is_current, unproven: None }, Some(height));
         let end = self.limit.map_or(u64::MAX, |limit| self.from.saturating_add(limit.into()));
         while printed.next < end
             && let Some(entries) = pages.next().await.map_err(|error| self.incomplete(error))?
@@ -119,24 +123,26 @@ impl Read<'_> {
         }
     }
 
-    fn begin(&self, source: Source) -> Printed {
+    fn begin(&self, source: Source, proven_at: Option<u64>) -> Printed {
         let output = self.context.output;
         let head = ReadHead { topic: Bytes::of(&self.topic), source };
         let names = output.shows_names().then(KeyNames::default);
         let columns = if self.opening.0.is_some() { &OPENED_COLUMNS[..] } else { &COLUMNS };
         let columns = &columns[..columns.len() - usize::from(names.is_none())];
         let list = (!self.raw).then(|| Listing::new(output, &TOPIC_READ, &head, columns));
-        Printed { list, names, next: self.from }
+        Printed { list, names, sealers: Authors::default(), proven_at, next: self.from }
     }
 
     async fn print(&self, printed: &mut Printed, entries: &[v1::TopicEntry], lacks_authors: bool) {
         printed.next = entries.last().map_or(printed.next, |last| last.index + 1);
         let name = Name::topic(&self.topic[..]);
-        let entries =
+        let mut entries =
             Vec::from_iter(entries.iter().map(|one| (one, self.opening.item(&name, one.entry.clone()))));
+        let items = entries.iter_mut().map(|(_, item)| item).collect();
+        judge_authors(&mut printed.sealers, &self.client, printed.proven_at, items).await;
         let Some(list) = &mut printed.list else {
             for (entry, item) in &entries {
-                item.warn_if_left_out(self.context.output, &format!("entry {}", entry.index));
+                item.warn_if_raw_hides(self.context.output, &format!("entry {}", entry.index));
                 self.context.output.bytes_of(&Value::Null, item.bytes());
             }
             return;

@@ -1,0 +1,127 @@
+"""What the command line says about revoked authors and disclosed reads, and how a cursor meets a new reader key."""
+
+import json
+import os
+import subprocess
+from contextlib import contextmanager
+
+import pytest
+
+from ledger import PATIENCE_S, PROGRAM, running, until
+
+
+@pytest.fixture(scope="module")
+def ledger(tmp_path_factory):
+    with running(tmp_path_factory.mktemp("ledger")) as net:
+        net.run("reader", "new", "--out", "own.reader")
+        net.run("reader", "publish", "own.reader")
+        yield net
+
+
+def run(ledger, line, person="client"):
+    return ledger.run("--key", str(ledger.key(person)), *line.split())
+
+
+def document(ledger, line, person="client"):
+    return json.loads(run(ledger, f"-o json {line}", person))
+
+
+def register(ledger, person):
+    ledger.run("client", "add", person, ledger.new_key(person))
+
+
+def save_stored(ledger, key, file):
+    done = subprocess.run([PROGRAM, "kv", "get", key], cwd=ledger.folder, env=environment(ledger), capture_output=True)
+    assert done.returncode == 0, done.stderr
+    (ledger.folder / file).write_bytes(done.stdout)
+
+
+def environment(ledger):
+    return {**os.environ, "HOME": str(ledger.folder), "QUORATE_TIMEOUT": f"{PATIENCE_S:.0f}s"}
+
+
+@contextmanager
+def watching(ledger, log, line, *words):
+    """Yields the process, and a function that waits for that many lines of its output."""
+    path = ledger.folder / log
+
+    def lines(count):
+        until(lambda: path.read_text().count("\n") >= count)
+        return path.read_text().splitlines()
+
+    command = [PROGRAM, *line.split(), *words]
+    with (
+        path.open("w") as file,
+        subprocess.Popen(command, cwd=ledger.folder, env=environment(ledger), stdout=file) as watch,
+    ):
+        try:
+            yield watch, lines
+        finally:
+            watch.kill()
+
+
+@pytest.mark.parametrize("state", ["removed", "frozen", "replaced"])
+def test_a_name_stands_alone_only_while_its_key_may_send(ledger, state):
+    register(ledger, state)
+    first = document(ledger, f"kv put {state} 40 --for client", state)["height"]
+    run(ledger, f"topic append {state} 40 --for client", state)
+    save_stored(ledger, state, "stored")
+    get = ["kv", "get", state, "--open", "own.reader"]
+    assert ledger.attempt(*get).stderr == f"sealed by {state}\n"
+
+    watch = f"kv watch {state} --from-block {first} --open own.reader --"
+    with watching(ledger, "states", watch, "printenv", "QUORATE_WATCH_AUTHOR_STATE") as (_, lines):
+        assert lines(2)[1] == "active"
+        if state == "replaced":
+            ledger.new_key("next")
+            run(ledger, f"client rotate --at-once --to {ledger.key('next')}", state)
+        else:
+            ledger.run("client", {"removed": "remove", "frozen": "freeze"}[state], state)
+        run(ledger, f"kv put {state} --file stored")
+        event, told = lines(4)[2:]
+        assert f"({state} " in event and told == state
+
+    assert ledger.attempt("-q", *get).stderr.startswith(f"sealed by {state} ({state} ")
+    read, watch = f"topic read {state}", f"topic watch {state} --once --from-block {first}"
+    listed = document(ledger, f"{read} --consistency current --open own.reader")["entries"][0]
+    for found in [listed, *(document(ledger, f"{line} --open own.reader") for line in (watch, f"kv get {state}"))]:
+        assert found["sealed"]["author_state"] == state and found["sealed"]["author_warning"].startswith(state)
+    for line in (read, watch):
+        assert f"({state} " in run(ledger, f"{line} --open own.reader")
+        raw = ledger.attempt(*f"-q {line} --open own.reader --raw".split())
+        assert raw.stdout == "40" and f"({state} " in raw.stderr
+
+
+def test_only_the_disclosure_of_its_own_write_shows_that_the_author_has_sent_a_value(ledger):
+    register(ledger, "seller")
+    run(ledger, "kv put offer 40 --for client --receipt own.json", "seller")
+    save_stored(ledger, "offer", "offer")
+    height = document(ledger, "kv put offer --file offer --receipt copy.json")["height"]
+    document(ledger, "kv get offer --receipt read.json", "seller")
+    for name, words in [("own", "who is the author"), ("copy", "who is not the author"), ("read", "who wrote it")]:
+        (ledger.folder / "shown.json").write_text(run(ledger, f"receipt disclose {name}.json --open own.reader"))
+        text, found = run(ledger, "receipt verify shown.json"), document(ledger, "receipt verify shown.json")
+        assert words in text and found["sender"] in text
+        assert found["sent_by_author"] == ("revoked" not in text) == (name == "own")
+        assert found.get("revision") == (f"{height}.0" if name == "read" else None)
+
+
+@pytest.mark.parametrize(("kind", "write", "field"), [("kv", "put", "value"), ("topic", "append", "entry")])
+def test_a_cursor_passes_junk_but_nothing_for_the_published_key(ledger, kind, write, field):
+    register(ledger, kind)
+    for name in ("old", "new"):
+        run(ledger, f"reader new --out {kind}.{name}")
+    first = document(ledger, f"reader publish {kind}.old", kind)
+    watch = f"-o jsonl {kind} watch orders --from-block {first['height']} --cursor {kind}.cursor --open {kind}.old"
+    with watching(ledger, "orders", f"{watch} --key {ledger.key(kind)}") as (process, lines):
+        run(ledger, f"{kind} {write} orders other --for client")
+        lines(1)
+        # Nobody has signed this key, so it must not stop the watch.
+        save_stored(ledger, f"readers/{run(ledger, 'key show keys/client.pem')}/key", "foreign")
+        run(ledger, f"kv put readers/{first['client']}/key --file foreign")
+        run(ledger, f"{kind} {write} orders other --for client")
+        assert [json.loads(line)[field] for line in lines(2)] == [None, None]
+        run(ledger, f"reader publish {kind}.new", kind)
+        run(ledger, f"{kind} {write} orders mine --for {kind}")
+        assert process.wait(PATIENCE_S) != 0 and len(lines(2)) == 2
+    assert json.loads(run(ledger, f"{watch} --open {kind}.new --once", kind))[field] == "mine"
