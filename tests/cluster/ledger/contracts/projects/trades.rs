@@ -24,7 +24,12 @@ const TOKENS: [&str; 2] = ["cash", "bonds"];
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_templates_can_be_trusted_with_money() {
     let Some(mut place) = with_rust() else { return };
-    drop(follow(&mut place, include_str!("../../../../../docs/develop/trades.md")));
+    // The page on theft goes on with the contracts of the first.
+    let pages = [
+        include_str!("../../../../../docs/develop/trades.md"),
+        include_str!("../../../../../docs/operate/theft.md"),
+    ];
+    drop(follow(&mut place, &pages.concat()));
     let tested = document(&place, "contract test escrow");
     let most =
         tested["calls"].as_array().unwrap().iter().filter_map(|call| call["fuel"].as_u64()).max().unwrap();
