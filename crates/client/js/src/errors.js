@@ -1,5 +1,6 @@
 // The errors of this package, and explanations of the ledger's error codes.
 import { toJson } from "./json-form.js";
+import { withoutSecrets } from "./secrets.js";
 
 /** The base of all errors of this package. */
 export class QuorateError extends Error {
@@ -9,7 +10,7 @@ export class QuorateError extends Error {
 
   /** @param {string} [message] @param {ErrorOptions & { code?: string }} [options] */
   constructor(message, options) {
-    super(message, options);
+    super(typeof message === "string" ? withoutSecrets(message) : message, options);
     /** @type {string} The same in all clients. `quorate explain` explains it. */
     this.code = options?.code ?? new.target.CODE;
   }

@@ -3,6 +3,7 @@
 import { Contract } from "./contracts/contract.js";
 import { Queries } from "./contracts/queries.js";
 import { provenContracts } from "./contracts/records.js";
+import { limitArguments } from "./format/ignored.js";
 import { CALL, READ, checkOptions } from "./format/options.js";
 import { LedgerClient } from "./ledger/client.js";
 import { prepare } from "./ledger/connect.js";
@@ -151,6 +152,7 @@ export class Ledger extends LedgerClient {
     await this.close();
   }
 }
+limitArguments("ledger", Ledger.prototype, { writer: 1, contract: 1, lock: 3 });
 // An engine without that symbol has named the method "undefined".
 Reflect.deleteProperty(Ledger.prototype, "undefined");
 

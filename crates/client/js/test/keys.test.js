@@ -1,13 +1,21 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { generateKeyPairSync, verify } from "node:crypto";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { inspect } from "node:util";
+import { asContractName } from "../src/format/contracts.js";
 import { verifyStrict } from "../src/format/signatures.js";
+import { signChecked } from "../src/format/signers.js";
+import { TimeUp } from "../src/ledger/hedging.js";
+import { AgentKey } from "../src/node/agent.js";
 import { readKey } from "../src/node/keys.js";
 import { InputError, KeyFileError, generateKey, loadKey, parsePublicKey, publicKeyText, utf8 } from "../src/offline.js";
+import { parseAddress } from "../src/wire/address.js";
 import { savedForms, vectors } from "./support/samples.js";
 import { PROGRAM } from "./support/testnet.js";
 
@@ -80,6 +88,43 @@ test("Node.js opens a key that the program has encrypted", async (t) => {
   await assert.rejects(readKey(path), /key.pem: the key is encrypted: pass \{ passphrase \}/);
   await assert.rejects(readKey(path, { passphrase: "other" }), /the passphrase is wrong/);
   await assert.rejects(readKey(pem), /for its contents, call loadKey$/);
+});
+
+test("no error quotes a secret key, in any of its forms", async () => {
+  const [seed, base64] = [der.subarray(-32), (data) => Buffer.from(data).toString("base64")];
+  const marked = [pem, pem.replaceAll("\n", "\\n"), base64(pem), base64(der), der.toString("hex")];
+  for (const secret of [...marked, seed.toString("hex"), base64(seed), seed.toString("base64url")]) {
+    const others = marked.includes(secret) ? [asContractName, (text) => parseAddress(`${text} x`)] : [];
+    const part = secret.length < 50 ? secret.slice(20, 36) : secret.slice(50, 62);
+    for (const call of [parsePublicKey, readKey, ...others]) {
+      await assert.rejects(
+        async () => call(secret),
+        (error) => !inspect(error).includes(part),
+        `${call.name}: ${secret}`,
+      );
+    }
+  }
+  assert.throws(() => parsePublicKey("bob"), /"bob" is not/);
+  await assert.rejects(readKey("keys/absent.pem"), /keys.absent.pem/);
+});
+
+test("an agent may take as long as the call, unless it has a timeout of its own", async (t) => {
+  const home = mkdtempSync(join(tmpdir(), "quorate-js-"));
+  const server = createServer((link) => link.resume().on("error", () => {})).listen(join(home, "agent"));
+  t.after(() => server.close(() => rmSync(home, { recursive: true })));
+  await once(server, "listening");
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  for (const [options, message] of [
+    [{}, /has not answered before the call's timeout$/],
+    [{ timeoutMs: 20_000 }, /has not answered within 20000 ms$/],
+  ]) {
+    const call = new AbortController();
+    const signing = signChecked(new AgentKey(join(home, "agent"), publicKey, options), utf8("a"), call.signal);
+    await once(server, "connection");
+    t.mock.timers.tick(100_000);
+    call.abort(new TimeUp());
+    await assert.rejects(signing, { name: "SignerError", message });
+  }
 });
 
 test("every typing error in a public key is found", () => {

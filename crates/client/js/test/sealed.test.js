@@ -81,7 +81,10 @@ test("a key of the wrong kind gets an error that says so, and does not quote it"
     [() => sdk.loadKey(secret), /a reader key/],
   ];
   for (const [call, message] of mistakes) await assert.rejects(async () => call(), { code: "Q0301", message });
-  await assert.rejects(ledger.reader(secret), { code: "Q0106", message: /^[^"]*Reader.fromPem$/ });
+  await assert.rejects(ledger.reader(secret), {
+    code: "Q0106",
+    message: /^a text of \d+ characters is not a public key/,
+  });
 });
 
 test("a published reader is cached for 60 s, or until the client publishes", async (t) => {

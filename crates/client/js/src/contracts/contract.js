@@ -1,6 +1,7 @@
 // A handle for one contract: its calls, its queries, its keys and its record.
 import { asU64 } from "../format/bytes.js";
 import { asContractName } from "../format/contracts.js";
+import { limitArguments } from "../format/ignored.js";
 import { appKey } from "../format/leaves.js";
 import { keyBytes } from "../format/operations.js";
 import { CALL, READ, checkOptions } from "../format/options.js";
@@ -176,3 +177,4 @@ export class Contract {
     return this.#core.result(options, (signal) => recentCalls(this.#core, this.name, limit, signal));
   }
 }
+limitArguments("contract", Contract.prototype, { attempt: 2, call: 2, query: 2 });

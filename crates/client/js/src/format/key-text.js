@@ -49,13 +49,19 @@ export function publicKeyText(key) {
   return `qpk1${digits.map((digit) => CHARSET[digit]).join("")}`;
 }
 
+/** Quotes only a name, or what is nearly a public key. Any other text may be a secret one. @param {unknown} text */
+function shown(text) {
+  if (typeof text !== "string" || text.length < 32 || /^\s*qpk1.{0,66}$/is.test(text)) return quoted(text);
+  return `a text of ${text.length} characters`;
+}
+
 /**
  * Reads a public key of the form `qpk1…`.
  * @param {string} text
  * @returns {Uint8Array}
  */
 export function parsePublicKey(text) {
-  const malformed = () => new InputError(`${quoted(text)} is not a public key of the form qpk1…, with 62 characters`);
+  const malformed = () => new InputError(`${shown(text)} is not a public key of the form qpk1…, with 62 characters`);
   if (typeof text !== "string") throw malformed();
   const lowered = text.startsWith("QPK1") && text === text.toUpperCase() ? text.toLowerCase() : text;
   if (!KEY_TEXT.test(lowered)) throw malformed();

@@ -4,6 +4,7 @@
 import { InputError, LayoutError } from "../errors.js";
 import { withJson } from "../json-form.js";
 import { asBytes, asU64, concatAll, isBytes, typeName } from "./bytes.js";
+import { checkIgnored, limitArguments } from "./ignored.js";
 import { Reader, long, optional, short, u8, u32, u64 } from "./layout.js";
 
 /** @typedef {import("./bytes.js").BytesLike} BytesLike */
@@ -126,6 +127,7 @@ const LAYOUTS = Object.entries({
   kind,
   type: u8(at + 1),
   parts: /** @type {[string, Part][]} */ (Object.entries(parts)),
+  fields: ["kind", ...Object.keys(parts)],
 }));
 
 /** @param {any} operation */
@@ -215,6 +217,7 @@ export const op = {
    */
   expire: (key, lastsMs) => make("expire", { key, lastsMs }),
 };
+limitArguments("op", op, Object.fromEntries(LAYOUTS.map(({ kind, parts }) => [kind, parts.length])));
 
 /**
  * Checks operations, and encodes them as the payload of a `kv` transaction.
@@ -228,7 +231,8 @@ export function encodeOperations(operations) {
     });
   }
   const encoded = Array.from(operations, (operation) => {
-    const { type, parts } = layoutOf(operation);
+    const { type, parts, fields } = layoutOf(operation);
+    checkIgnored("an operation", operation, fields);
     return [type, ...parts.map(([name, part]) => part.write(part.check(operation[name])))];
   });
   return concatAll([u32(operations.length), ...encoded.flat()]);

@@ -9,6 +9,9 @@ import { verifyStrict } from "./signatures.js";
 /** @param {Signer} key */
 export const isInMemory = (key) => key.sign === Key.prototype.sign;
 
+/** Whether it is an `AgentKey`, whose module needs Node.js. @param {Signer} key */
+export const isAgent = (key) => key instanceof Key && "agent" in key;
+
 /** @param {Signer} key */
 export const nameOf = (key) => key.name ?? "the signer";
 
@@ -23,11 +26,13 @@ export function checkSize(key, size) {
  * A signature that is valid by the strict rule. What the signer throws passes unchanged.
  * @param {Signer} key
  * @param {Uint8Array} message
+ * @param {AbortSignal} [signal] Ends the wait for an agent.
  */
-export async function signChecked(key, message) {
+export async function signChecked(key, message, signal) {
   if (isInMemory(key)) return key.sign(message);
   checkSize(key, message.length);
-  const signature = await key.sign(message.slice());
+  const copy = message.slice();
+  const signature = await (isAgent(key) ? /** @type {any} */ (key).sign(copy, signal) : key.sign(copy));
   if (!isBytes(signature) || signature.length !== 64)
     throw new InputError("`sign` must return 64 bytes in a Uint8Array");
   if (await verifyStrict(key.publicKey, message, signature)) return signature;

@@ -2,7 +2,7 @@
 import { SignerError } from "../errors.js";
 import { concat, hex } from "../format/bytes.js";
 import { tag, u64 } from "../format/layout.js";
-import { nameOf, signChecked } from "../format/signers.js";
+import { isAgent, nameOf, signChecked } from "../format/signers.js";
 import { abortable } from "../wire/waiting.js";
 
 /** @import { Signer } from "../format/keys.js" */
@@ -11,8 +11,9 @@ import { abortable } from "../wire/waiting.js";
 const LIFETIME_MS = 180_000;
 /** While a signer works on the next token, the old one serves until this long before its end. */
 const MARGIN_MS = 30_000;
-/** How long a request waits for a token. This is less than a read may take, so that the error names the signer. */
-const TOKEN_WAIT_MS = 3_000;
+/** A request waits this part of the client's timeout for an agent's token. Before its end, the error names the agent. */
+const WAIT_SHARE = 0.8;
+const LEAST_WAIT_MS = 3_000;
 const PUBLIC_METHODS = new Set(["GetStatus", "GetHandovers", "GetMark", "GetMembers", "SubmitAndWait"]);
 
 export class Access {
@@ -27,10 +28,12 @@ export class Access {
   /** @type {Promise<void> | undefined} */
   #renewal;
   #ledger;
+  #timeoutMs;
 
-  /** @param {Uint8Array} ledger @param {Signer | undefined} key */
-  constructor(ledger, key) {
+  /** @param {Uint8Array} ledger @param {Signer | undefined} key @param {number} [timeoutMs] That of the client. */
+  constructor(ledger, key, timeoutMs = 0) {
     this.#ledger = ledger;
+    this.#timeoutMs = timeoutMs;
     this.key = key;
   }
 
@@ -40,7 +43,7 @@ export class Access {
    * @returns {Access}
    */
   alwaysAs(key) {
-    return Object.assign(new Access(this.#ledger, key), { isNeeded: true, now: this.now });
+    return Object.assign(new Access(this.#ledger, key, this.#timeoutMs), { isNeeded: true, now: this.now });
   }
 
   get hasWorked() {
@@ -69,13 +72,14 @@ export class Access {
 
   /** @param {Signer} key @param {number} untilMs */
   async #renew(key, untilMs) {
-    const signing = signChecked(key, concat(tag("access"), this.#ledger, u64(untilMs))).then((signature) => {
-      this.#token = { untilMs, text: `Quorate ${hex(key.publicKey)}.${untilMs}.${hex(signature)}` };
-    });
-    // A signer of the program's own may wait for a person, so only the call's timeout limits it.
-    const limit = "agent" in key ? AbortSignal.timeout(TOKEN_WAIT_MS) : undefined;
-    await abortable(signing, limit).catch((error) => {
-      throw limit?.aborted ? new SignerError(`${nameOf(key)} has not answered within ${TOKEN_WAIT_MS} ms`) : error;
-    });
+    const waitMs = Math.ceil(Math.min(Math.max(WAIT_SHARE * this.#timeoutMs, LEAST_WAIT_MS), LIFETIME_MS - MARGIN_MS));
+    // For a signer of the program's own, only the call's timeout counts.
+    const limit = isAgent(key) ? AbortSignal.timeout(waitMs) : undefined;
+    const signature = await signChecked(key, concat(tag("access"), this.#ledger, u64(untilMs)), limit).catch(
+      (error) => {
+        throw limit?.aborted ? new SignerError(`${nameOf(key)} has not answered within ${waitMs} ms`) : error;
+      },
+    );
+    this.#token = { untilMs, text: `Quorate ${hex(key.publicKey)}.${untilMs}.${hex(signature)}` };
   }
 }

@@ -1,6 +1,7 @@
 // The calls of a client that sign or follow transactions, and the reads of one key.
 import { InputError } from "../errors.js";
 import { asU64, equal, isBytes } from "../format/bytes.js";
+import { limitArguments } from "../format/ignored.js";
 import { keyBytes, op } from "../format/operations.js";
 import { CALL, READ, checkOptions } from "../format/options.js";
 import { SignedTransaction } from "../format/transaction.js";
@@ -30,8 +31,8 @@ export function checkSigner(key) {
   });
 }
 
-/** The key with which a client signs, for calls that are not its methods. @param {LedgerClient} client */
-export const signingKeyOf = (client) => client["sender"].signingKey;
+/** What signs for a client, for calls that are not its methods. @param {LedgerClient} client */
+export const senderOf = (client) => client["sender"];
 
 /**
  * Once a transaction is signed, a timeout, an abort or `close` does not make a call throw its reason. The outcome is
@@ -240,3 +241,7 @@ export class LedgerClient extends LedgerReader {
     return (await this.get(key, options)).value;
   }
 }
+limitArguments("ledger", LedgerClient.prototype, {
+  ...{ withKey: 1, sign: 2, attempt: 2, execute: 2, submit: 2, cancel: 2, delete: 2, publishReader: 2 },
+  ...{ signPayload: 3, attemptPayload: 3, executePayload: 3, put: 3, putIfAbsent: 3, append: 3, putFor: 4, cas: 4 },
+});

@@ -64,7 +64,7 @@ export async function prepare(options) {
   /** @type {Parts} */
   const parts = {
     transport,
-    access: new Access(isId ? pinned : pinned.id, key),
+    access: new Access(isId ? pinned : pinned.id, key, timeoutMs),
     gateways: [],
     timeoutMs,
     onFalseAnswer,

@@ -6,7 +6,6 @@ import { decodeKeyRecord, decodeRights, decodeValue, keyRecordKey, kvKey, rights
 import { op } from "../format/operations.js";
 import { Reader, readerStatement } from "../format/readers.js";
 import { verifyStrict } from "../format/signatures.js";
-import { signChecked } from "../format/signers.js";
 import { committed } from "./outcome.js";
 import { currentState } from "./state.js";
 
@@ -66,9 +65,6 @@ async function provenReader(core, client, signal) {
 
 /** @param {Core} core @param {PublicKeyLike} given @param {CallOptions} options */
 export async function cachedReader(core, given, options) {
-  // The error for any other text quotes it, and this one may be a secret.
-  if (typeof given === "string" && given.includes("-----BEGIN "))
-    throw new InputError("a reader is a client's public key or a Reader: pass the text of a .pub to Reader.fromPem");
   const [client, began] = [new Uint8Array(asPublicKey(given)), clocks()];
   const cache = caches.get(core) ?? new Map();
   caches.set(core, cache);
@@ -93,7 +89,7 @@ export async function publishReader(core, sender, reader, options) {
   try {
     const { height } = await put("key", reader.bytes);
     const statement = readerStatement(core.trust.ledger, first, height, reader.bytes);
-    return await put("signature", await signChecked(signingKey, statement));
+    return await put("signature", await sender.signMessage(statement, options));
   } finally {
     // A look-up that is under way keeps the old cache, so its answer is dropped too.
     caches.delete(core);

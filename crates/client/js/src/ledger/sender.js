@@ -3,7 +3,7 @@ import { ClientError, InputError, LayoutError, ProofError, SignerError } from ".
 import { asBytes, equal, quoted, utf8 } from "../format/bytes.js";
 import { sessionKey } from "../format/leaves.js";
 import { encodeOperations } from "../format/operations.js";
-import { checkSize, isInMemory, nameOf } from "../format/signers.js";
+import { checkSize, isInMemory, nameOf, signChecked } from "../format/signers.js";
 import { MAX_APP_BYTES, SignedTransaction, Transaction } from "../format/transaction.js";
 import { Expiry } from "../proof/expiry.js";
 import { Turns, abortable } from "../wire/waiting.js";
@@ -117,6 +117,11 @@ export class Sender {
     );
   }
 
+  /** Signs what is no transaction. @param {Uint8Array} message @param {CallOptions} options */
+  signMessage(message, options) {
+    return this.#core.within(options, (signal) => signChecked(this.#signer.key, message, signal));
+  }
+
   /** @param {Request} request @param {CallOptions} options */
   sign(request, options) {
     return this.#core.within(options, async (signal) => {
@@ -168,7 +173,7 @@ export class Sender {
   /** @param {SessionNumber} taken @param {CallOptions} options */
   async cancel(taken, options) {
     await this.#core.within(options, (signal) => abortable(this.#core.clock.synchronized(), signal));
-    return this.submit(await this.#signed(EMPTY, taken), options);
+    return this.submit(await this.#core.within(options, (signal) => this.#signed(EMPTY, taken, signal)), options);
   }
 
   /** The stored transactions of this ledger and key that have no final outcome. */
@@ -220,9 +225,10 @@ export class Sender {
     return new Transaction({ ledger: trust.ledger, sender, session, number, validUntilMs, app, payload });
   }
 
-  /** @param {Request} request @param {SessionNumber} taken */
-  async #signed(request, taken) {
-    const signed = await this.#build(request, taken).sign(this.#signer.key);
+  /** @param {Request} request @param {SessionNumber} taken @param {AbortSignal} signal */
+  async #signed(request, taken, signal) {
+    const built = this.#build(request, taken);
+    const signed = new SignedTransaction(built, await signChecked(this.#signer.key, built.signedBytes(), signal));
     OWN.add(signed);
     return signed;
   }
@@ -238,7 +244,7 @@ export class Sender {
     await abortable(this.#core.clock.synchronized(), signal);
     const taken = await numbers.take(signal);
     try {
-      const signed = await abortable(this.#signed(request, taken), signal).catch((error) => {
+      const signed = await abortable(this.#signed(request, taken, signal), signal).catch((error) => {
         const isLate = error instanceof TimeUp && !isInMemory(key);
         throw isLate ? new SignerError(`${nameOf(key)} has not answered before the call's timeout`) : error;
       });
@@ -289,7 +295,7 @@ export class Sender {
       }
       if (!isTooOld(error) || !this.#numbersOf(signed)) return refusal;
     }
-    const empty = await abortable(this.#signed(EMPTY, signed.transaction), signal).catch(() => null);
+    const empty = await abortable(this.#signed(EMPTY, signed.transaction, signal), signal).catch(() => null);
     const outcome = empty && (await new Submission(core, empty).send(signal));
     if (!outcome || !("receipt" in outcome)) return refusal;
     const { receipt } = outcome;

@@ -6,10 +6,12 @@ import { resolve } from "node:path";
 import { KeyFileError, LayoutError, SignerError } from "../errors.js";
 import { asBytes, concat, equal, fromHex, utf8 } from "../format/bytes.js";
 import { isStrongKey } from "../format/curve.js";
+import { warnOfIgnored } from "../format/ignored.js";
 import { asPublicKey } from "../format/key-text.js";
 import { Key } from "../format/keys.js";
 import { Reader, long, u32, u8 } from "../format/layout.js";
-import { Turns } from "../wire/waiting.js";
+import { TimeUp } from "../ledger/hedging.js";
+import { Scope, Turns } from "../wire/waiting.js";
 
 const [FAILURE, SIGN, SIGNATURE] = [5, 13, 14];
 const ED25519 = utf8("ssh-ed25519");
@@ -19,6 +21,8 @@ const MAX_ANSWER_BYTES = 256 << 10;
 const AT_ONCE = 4;
 /** How long the others wait for their turn. By then, a transaction has usually expired. */
 const QUEUE_MS = 60_000;
+/** How long a signature may take outside a client's call. */
+const DEFAULT_TIMEOUT_MS = 10_000;
 const [LEAST_LIMIT, DEFAULT_LIMIT, HIGHEST_LIMIT] = [512, 10_000, 262_080];
 const BEFORE_PUBLIC_KEY = fromHex("302a300506032b6570032100");
 const NAMED_PIPE = /^[\\/]{2}[.?][\\/]pipe[\\/]/i;
@@ -30,10 +34,13 @@ export class AgentKey extends Key {
   /**
    * @param {string} agent The path of the socket or pipe.
    * @param {Uint8Array | string} publicKey
-   * @param {{ maxBytes?: number, timeoutMs?: number }} [options]
+   * @param {{ maxBytes?: number, timeoutMs?: number }} [options] Without `timeoutMs`, a signature may take as long as
+   *   the client's call.
    */
-  constructor(agent, publicKey, { maxBytes = DEFAULT_LIMIT, timeoutMs = 10_000 } = {}) {
+  constructor(agent, publicKey, options = {}) {
     super(/** @type {any} */ (null), asPublicKey(publicKey));
+    warnOfIgnored("AgentKey", options, ["maxBytes", "timeoutMs"]);
+    const { maxBytes = DEFAULT_LIMIT, timeoutMs } = options;
     this.agent = agent;
     this.name = `the agent at ${agent}`;
     this.maxBytes = maxBytes;
@@ -44,22 +51,29 @@ export class AgentKey extends Key {
    * Asks the agent. It is the client that keeps to `maxBytes`, and verifies the signature.
    * @override
    * @param {import("../format/bytes.js").BytesLike} message
+   * @param {unknown} [signal] The `AbortSignal` of the client's call.
    * @returns {Promise<Uint8Array>}
    */
-  async sign(message) {
+  async sign(message, signal) {
     const key = long(concat(long(ED25519), long(this.publicKey)));
     const request = concat(u8(SIGN), key, long(asBytes(message, "the message")), u32(0));
-    let [limitMs, signal] = [QUEUE_MS, AbortSignal.timeout(QUEUE_MS)];
+    const call = signal instanceof AbortSignal ? signal : undefined;
+    const scope = new Scope(call);
+    const limit = (/** @type {number} */ ms) =>
+      scope.limit(ms, () => new SignerError(`${this.name} has not answered within ${ms} ms`)).signal;
     let why = "refuses: it lacks the key, is locked, or its device has failed";
     try {
-      await this.#turns.enter(signal);
-      [limitMs, signal] = [this.timeoutMs, AbortSignal.timeout(this.timeoutMs)];
-      const answer = await exchange(this.agent, request, signal).finally(() => this.#turns.leave());
+      await this.#turns.enter(limit(call ? Infinity : QUEUE_MS));
+      const limitMs = this.timeoutMs ?? (call ? Infinity : DEFAULT_TIMEOUT_MS);
+      const answer = await exchange(this.agent, request, limit(limitMs)).finally(() => this.#turns.leave());
       if (answer[0] !== FAILURE) return signatureIn(answer);
     } catch (error) {
       if (error instanceof LayoutError) why = "sends an answer that is not one of an SSH agent";
-      else if (signal.aborted) why = `has not answered within ${limitMs} ms`;
-      else why = `has failed: ${/** @type {Error} */ (error).message}`;
+      else if (!scope.signal.aborted) why = `has failed: ${/** @type {Error} */ (error).message}`;
+      else if (scope.signal.reason instanceof TimeUp) why = "has not answered before the call's timeout";
+      else throw scope.signal.reason;
+    } finally {
+      scope.end();
     }
     throw new SignerError(`${this.name} ${why}`);
   }

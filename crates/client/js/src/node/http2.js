@@ -2,6 +2,7 @@
 import { connect, constants } from "node:http2";
 import { createSecureContext } from "node:tls";
 import { InputError } from "../errors.js";
+import { warnOfIgnored } from "../format/ignored.js";
 import { checkOptions } from "../format/options.js";
 import { parseAddress } from "../wire/address.js";
 import { NoAnswerError, SERVICE, checkStatus, frame, frames, httpError } from "../wire/grpc.js";
@@ -36,7 +37,9 @@ const REMEDIES = [
  *   renewed certificates.
  * @returns {Transport}
  */
-export function grpc({ tls = {} } = {}) {
+export function grpc(options = {}) {
+  warnOfIgnored("grpc", options, ["tls"]);
+  const { tls = {} } = options;
   const context = () => secureContext(typeof tls === "function" ? tls() : tls);
   const fixed = context();
   return { open: (address) => channel(parseAddress(address), typeof tls === "function" ? context : () => fixed) };

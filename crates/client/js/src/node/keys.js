@@ -1,13 +1,15 @@
 // Key files in Node.js, which may be encrypted. WebCrypto has no scrypt, so browsers cannot open those.
 
 import { createPrivateKey } from "node:crypto";
-import { createReadStream } from "node:fs";
+import { createReadStream, existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { KeyFileError } from "../errors.js";
+import { warnOfIgnored } from "../format/ignored.js";
 import { findKeyDocument, keyFileText, keyFromDocument } from "../format/keys.js";
 import { MAX_TEXT_BYTES } from "../format/text-file.js";
+import { mayBeSecret } from "../secrets.js";
 import { parseReference } from "./agent.js";
 
 /**
@@ -28,6 +30,10 @@ function decrypt(document, passphrase) {
   }
   throw new KeyFileError("the key cannot be decrypted: the passphrase is wrong, or the file is damaged", { cause });
 }
+
+/** Whether a key was passed in place of its path, which the system's error would quote. @param {string | URL} path */
+export const isContents = (path) =>
+  mayBeSecret(path instanceof Uint8Array ? new TextDecoder().decode(path) : String(path)) && !existsSync(path);
 
 /**
  * What `parse` makes of the text of a key file. Its errors name the file.
@@ -50,14 +56,15 @@ export async function readKeyFile(path, parse) {
  * @param {string | URL} path
  * @param {{passphrase?: string}} [options]
  */
-export async function readKey(path, { passphrase } = {}) {
-  if (String(path).includes("-----BEGIN ")) {
+export async function readKey(path, options = {}) {
+  warnOfIgnored("readKey", options, ["passphrase"]);
+  if (isContents(path)) {
     throw new KeyFileError("readKey takes the path of a key file; for its contents, call loadKey");
   }
   return readKeyFile(path, async (text) => {
     const reference = parseReference(text, dirname(path instanceof URL ? fileURLToPath(path) : String(path)));
     if (reference) return reference;
     const { isEncrypted, document } = findKeyDocument(text);
-    return keyFromDocument(isEncrypted ? decrypt(document, passphrase) : document);
+    return keyFromDocument(isEncrypted ? decrypt(document, options.passphrase) : document);
   });
 }

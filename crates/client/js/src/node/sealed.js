@@ -3,13 +3,13 @@
 import { KeyFileError } from "../errors.js";
 import { Reader } from "../format/readers.js";
 import { ReaderKey } from "../sealed/keys.js";
-import { readKeyFile } from "./keys.js";
+import { isContents, readKeyFile } from "./keys.js";
 
 export * from "../sealed.js";
 
 /** @template T @param {string | URL} path @param {(text: string) => T} parse */
 async function read(path, parse) {
-  if (String(path).includes("-----BEGIN "))
+  if (isContents(path))
     throw new KeyFileError("this call takes the path of a key file; for its contents, call fromPem");
   return readKeyFile(path, parse).catch((cause) => {
     throw cause.syscall ? new KeyFileError(`${path}: the key file cannot be read (${cause.code})`, { cause }) : cause;

@@ -13,9 +13,8 @@ import {
   ledgersToTry,
   writeSealed,
 } from "../format/sealed.js";
-import { signChecked } from "../format/signers.js";
 import { withJson } from "../json-form.js";
-import { signingKeyOf } from "../ledger/client.js";
+import { senderOf } from "../ledger/client.js";
 import { Disclosure, carriedValues, heldValue, undisclosed } from "../proof/disclosure.js";
 import { Receipt } from "../proof/receipt.js";
 import { Trust } from "../proof/trust.js";
@@ -72,13 +71,14 @@ async function readersOf(ledger, { readers, signal, timeoutMs }) {
 async function sealAs(ledger, given, options, isDetached) {
   const { ledger: id } = trustOf(ledger);
   checkOptions(options, ["key", "topic", "readers", ...CALL]);
-  const [value, signer] = [asBytes(given, "the value"), signingKeyOf(ledger)];
+  const [value, signer] = [asBytes(given, "the value"), senderOf(ledger).signingKey];
   if (value.length > MAX_SEALED_VALUE_BYTES)
     throw new InputError(`the value has ${value.length} bytes, and may have ${MAX_SEALED_VALUE_BYTES >> 20} MiB`);
   const context = contextOf(id, placeOf(options), signer.publicKey);
   const { commitment, box } = await makeBox(value, context, await readersOf(ledger, options));
   const parts = { author: signer.publicKey, context, commitment, box, isDetached };
-  return withJson({ stored: await writeSealed(parts, (message) => signChecked(signer, message)), box });
+  const stored = await writeSealed(parts, (message) => senderOf(ledger).signMessage(message, options));
+  return withJson({ stored, box });
 }
 
 /**

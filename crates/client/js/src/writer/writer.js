@@ -3,6 +3,7 @@
 
 import { ClientError, InputError } from "../errors.js";
 import { hex } from "../format/bytes.js";
+import { checkSurplus, warnOfIgnored } from "../format/ignored.js";
 import { encodeOperations, op } from "../format/operations.js";
 import { abortable } from "../wire/waiting.js";
 import { Queue } from "./queue.js";
@@ -49,9 +50,10 @@ export class Writer {
    * Sets a key.
    * @param {BytesLike} key
    * @param {BytesLike} value
+   * @param {...never} surplus
    */
-  put(key, value) {
-    return this.#write(() => [op.put(key, value)]);
+  put(key, value, ...surplus) {
+    return this.#write("writer.put", 2, surplus, () => [op.put(key, value)]);
   }
 
   /**
@@ -59,33 +61,38 @@ export class Writer {
    * @param {BytesLike} key
    * @param {BytesLike} value
    * @param {bigint | number} lastsMs
+   * @param {...never} surplus
    */
-  putFor(key, value, lastsMs) {
-    return this.#write(() => [op.put(key, value), op.expire(key, lastsMs)]);
+  putFor(key, value, lastsMs, ...surplus) {
+    return this.#write("writer.putFor", 3, surplus, () => [op.put(key, value), op.expire(key, lastsMs)]);
   }
 
   /**
    * Deletes a key. The write commits even if the key is absent.
    * @param {BytesLike} key
+   * @param {...unknown} surplus
    */
-  delete(key) {
-    return this.#write(() => [op.delete(key)]);
+  delete(key, ...surplus) {
+    return this.#write("writer.delete", 1, surplus, () => [op.delete(key)]);
   }
 
   /**
    * Appends an entry to a topic. The result has the `index` of the entry.
    * @param {BytesLike} topic
    * @param {BytesLike} entry
+   * @param {...never} surplus
    */
-  append(topic, entry) {
-    return this.#write(() => [op.append(topic, entry)]);
+  append(topic, entry, ...surplus) {
+    return this.#write("writer.append", 2, surplus, () => [op.append(topic, entry)]);
   }
 
   /**
    * Waits while the queue is full. A loop that does not await its writes awaits this, so that its memory is bounded.
    * @param {{signal?: AbortSignal}} [options]
    */
-  async drain({ signal } = {}) {
+  async drain(options = {}) {
+    warnOfIgnored("writer.drain", options, ["signal"]);
+    const { signal } = options;
     while (this.#queue.isFull) {
       if (this.#room === null) {
         let resolve = () => {};
@@ -101,7 +108,9 @@ export class Writer {
    * @param {{signal?: AbortSignal}} [options]
    * @returns {Promise<void>}
    */
-  async flush({ signal } = {}) {
+  async flush(options = {}) {
+    warnOfIgnored("writer.flush", options, ["signal"]);
+    const { signal } = options;
     signal?.throwIfAborted();
     /** @type {Promise<import("./flushes.js").Earliest>} */
     const flushed = new Promise((resolve) => this.#queue.flush((failure) => (resolve(failure), !signal?.aborted)));
@@ -120,15 +129,19 @@ export class Writer {
   }
 
   /**
+   * @param {string} call
+   * @param {number} count How many arguments the call takes.
+   * @param {unknown[]} surplus
    * @param {() => Operation[]} build
    * @returns {Promise<Written>}
    */
-  #write(build) {
+  #write(call, count, surplus, build) {
     // No flush will report this error, so it may count as unhandled.
     if (this.#isClosed) return Promise.reject(new ClientError("the writer was closed: make a new one"));
     /** @type {Promise<Written>} */
     const written = new Promise((resolve, reject) => {
       try {
+        checkSurplus(call, count, surplus);
         this.#queue.push(this.#encode(build(), resolve, reject));
       } catch (error) {
         this.#queue.pushInvalid(error);

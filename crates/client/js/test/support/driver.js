@@ -122,6 +122,28 @@ const calls = {
     return both({ ...found, unproven: unprovenFields });
   },
 
+  async write_by(ledger, way, name, digits, options) {
+    const value = fromHex(digits);
+    const ways = {
+      put: () => ledger.put(name, value, options),
+      put_for: () => ledger.putFor(name, value, 600_000, options),
+      put_if_absent: () => ledger.putIfAbsent(name, value, options),
+      cas: () => ledger.cas(name, null, value, options),
+      append: () => ledger.append(name, value, options),
+      execute: () => ledger.execute([op.put(name, value)], options),
+      operation: () => ledger.execute([op.put(name, value, options)]),
+      sign: async () => ledger.submit(await ledger.sign([op.put(name, value)], options)),
+      execute_payload: () => ledger.attemptPayload("absent", value, options),
+      "contract.call": () => ledger.contract("absent").attempt(value, options),
+      contract: () => ledger.contract("absent", options).attempt(value),
+      writer: () => ledger.writer(options).put(name, value),
+      "writer.put": () => ledger.writer().put(name, value, options),
+      "writer.put_for": () => ledger.writer().putFor(name, value, 600_000, options),
+      "writer.append": () => ledger.writer().append(name, value, options),
+    };
+    await ways[way]();
+    return {};
+  },
   async publish_reader(ledger, file) {
     const [key] = await readerKeys([file]);
     return both(await ledger.publishReader(key.public));
