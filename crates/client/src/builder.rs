@@ -7,6 +7,7 @@ use crate::gateways::{
 };
 use crate::read::{Freshness, read_keys};
 use crate::relay::Relay;
+use crate::secrets;
 use crate::session::{Session, SessionError, Warn};
 use crate::signing::{LastFailure, QueuedKey};
 use futures_util::StreamExt;
@@ -191,7 +192,7 @@ impl Builder {
     /// # Errors
     /// If the file cannot be read, or the genesis is invalid.
     pub fn genesis_file(self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        Ok(self.genesis(TrustRoot::read_file(path)?))
+        Ok(self.genesis(TrustRoot::read_file(secrets::file(path.as_ref())?)?))
     }
 
     /// Sets the ledger id, which is the hash of the genesis. Use this method if you have no genesis
@@ -223,7 +224,7 @@ impl Builder {
     /// # Errors
     /// If the file holds no key, or holds a secret that is readable by anyone but its owner.
     pub fn key_file(self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        Ok(self.signer(SigningKey::read_file(path.as_ref(), None)?))
+        Ok(self.signer(SigningKey::read_file(secrets::file(path.as_ref())?, None)?))
     }
 
     /// Reads the client's transaction signing key from the encrypted file at `path`.
@@ -232,7 +233,7 @@ impl Builder {
     /// If the file holds no key or is readable by anyone but its owner, or if `passphrase` is
     /// wrong.
     pub fn encrypted_key_file(self, path: impl AsRef<Path>, passphrase: &str) -> Result<Self, ClientError> {
-        Ok(self.signer(SigningKey::read_file(path.as_ref(), Some(passphrase))?))
+        Ok(self.signer(SigningKey::read_file(secrets::file(path.as_ref())?, Some(passphrase))?))
     }
 
     /// Stores the session in a file in `directory`, so that the next process continues the same
@@ -449,7 +450,9 @@ fn certificate_file(
     check: impl Fn(&[u8]) -> Result<(), String>,
 ) -> Result<Vec<u8>, ClientError> {
     let name = |path: &Path| path.display().to_string();
-    let read = |path: &&Path| std::fs::read(path).map_err(|error| ClientError::Io(name(path), error));
+    let read = |path: &&Path| {
+        std::fs::read(secrets::file(path)?).map_err(|error| ClientError::Io(name(path), error))
+    };
     let file = paths.iter().map(read).collect::<Result<Vec<_>, _>>()?.join(&b'\n');
     let names = || paths.iter().copied().map(name).collect::<Vec<_>>().join(" with ");
     check(&file).map_err(|why| ClientError::Endpoint(EndpointError::File(names(), why)))?;

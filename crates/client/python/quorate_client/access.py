@@ -6,6 +6,7 @@ import asyncio
 import time
 from typing import Any
 
+from .errors import SignerError
 from .keys import Signer
 from .layout import tag, u64
 from .signing import Signing
@@ -56,15 +57,21 @@ class Access:
             self._keep(until, self._key.sign(self._statement(until)))
         return self._header
 
-    async def header_async(self) -> str:
-        """Like `header`, but waits for the signer only if the last token is about to expire."""
+    async def header_async(self, wait: float | None = _TOKEN_WAIT_S) -> str:
+        """Like `header`, but waits for the signer only if the last token is about to expire.
+
+        After `wait` seconds, the signer goes on for later requests.
+        """
         if (left := self._left()) < _TOKEN_LIFETIME_S / 2:
             renewal = self._renewal
             if renewal is None or renewal.done() or renewal.get_loop() is not asyncio.get_running_loop():
                 renewal = self._renewal = asyncio.ensure_future(self._renew(self._next_end()))
                 renewal.add_done_callback(lambda task: task.cancelled() or task.exception())  # Or asyncio would log it.
             if left < _MARGIN_S:
-                await asyncio.shield(renewal)
+                await asyncio.wait([renewal], timeout=wait)
+                if not renewal.done():
+                    raise SignerError(f"{self._key.name} has not answered within {wait:g} s")
+                renewal.result()
         return self._header
 
     def _left(self) -> float:
@@ -82,4 +89,5 @@ class Access:
         self._until, self._header = until, f"Quorate {self._key.public.hex()}.{until}.{signature.hex()}"
 
     async def _renew(self, until: int) -> None:
-        self._keep(until, await self._key.sign_async(self._statement(until), _TOKEN_WAIT_S))
+        timeout = min(max(self._key.timeout, _TOKEN_WAIT_S), _TOKEN_LIFETIME_S - _MARGIN_S)
+        self._keep(until, await self._key.sign_async(self._statement(until), timeout))

@@ -22,18 +22,23 @@ _ED25519 = b"ssh-ed25519"
 # OpenSSH sends no longer message.
 _MAX_ANSWER_BYTES = 256 << 10
 _DEFAULT_MAX_BYTES, _MAX_BYTES = 10_000, range(512, 262_081)
+# How long a signature may take without a client, and the longest limit that a socket is given.
+_DEFAULT_TIMEOUT_S, _LONGEST_TIMEOUT_S = 10.0, 86_400.0
 _PUBLIC_KEY = re.compile(r"-----BEGIN PUBLIC KEY-----([^-]*)-----END ")
 _BEFORE_PUBLIC_KEY = bytes.fromhex("302a300506032b6570032100")
 
 
 @dataclass(frozen=True, repr=False)
 class AgentKey:
-    """The key `public` of the SSH agent at the Unix socket `agent`. A signature may take `timeout` seconds."""
+    """The key `public` of the SSH agent at the Unix socket `agent`.
+
+    A signature may take `timeout` seconds; by default as long as the client's call.
+    """
 
     agent: Path
     public: bytes
     max_bytes: int = _DEFAULT_MAX_BYTES
-    timeout: float = 10.0
+    timeout: float | None = None
 
     @property
     def name(self) -> str:
@@ -41,8 +46,10 @@ class AgentKey:
 
     def sign(self, message: bytes) -> bytes:
         """Asks the agent. It is the client that keeps to `max_bytes`, and verifies the signature."""
+        timeout = min(_DEFAULT_TIMEOUT_S if self.timeout is None else self.timeout, _LONGEST_TIMEOUT_S)
+        request = u8(_SIGN) + long(long(_ED25519) + long(self.public)) + long(message) + u32(0)
         try:
-            answer = Reader(self._exchange(u8(_SIGN) + long(long(_ED25519) + long(self.public)) + long(message) + u32(0)))
+            answer = Reader(self._exchange(request, timeout))
             if (kind := answer.number(1)) == _FAILURE:
                 raise SignerError(f"{self.name} refuses: it lacks the key, is locked, or its device has failed")
             blob = Reader(answer.long())
@@ -52,14 +59,14 @@ class AgentKey:
         except LayoutError:
             pass
         except (TimeoutError, BlockingIOError):
-            raise SignerError(f"{self.name} has not answered within {self.timeout:g} s") from None
+            raise SignerError(f"{self.name} has not answered within {max(timeout, 0):.3g} s") from None
         except OSError as error:
             raise SignerError(f"{self.name} has failed: {error.strerror or error}") from error
         raise SignerError(f"{self.name} sends an answer that is not one of an SSH agent")
 
-    def _exchange(self, request: bytes) -> bytes:
-        end = time.monotonic() + self.timeout
-        with system.connect_unix(self.agent, self.timeout) as link:
+    def _exchange(self, request: bytes, timeout: float) -> bytes:
+        end = time.monotonic() + timeout
+        with system.connect_unix(self.agent, timeout) as link:
 
             def timed() -> socket.socket:
                 if (left := end - time.monotonic()) <= 0:

@@ -188,7 +188,7 @@ class AsyncClient(Sealing):
         if follow_members is not None and not isinstance(follow_members, bool):
             raise InputError(f"follow_members must be True, False or None, not {follow_members!r}")
         genesis = genesis if isinstance(genesis, Genesis) else Genesis.read(genesis)
-        key = None if key is None else Signing(key)
+        key = None if key is None else Signing(key, timeout)
         if timeout != float("inf"):
             milliseconds(timeout, "the timeout")
         if milliseconds(valid_for, "valid_for") <= 0:
@@ -200,7 +200,7 @@ class AsyncClient(Sealing):
         tls = TlsFiles(tls_trust, tls_identity)
         access = None if key is None else Access(key, genesis.ledger, genesis.private)
         if access is not None and access.is_needed:
-            await access.header_async()  # So that a signer's failure is told as such.
+            await access.header_async(None)  # So that a signer's failure is told as such.
 
         def gateway_at(endpoint: str) -> Gateway:
             address, opens = connect(endpoint, tls)

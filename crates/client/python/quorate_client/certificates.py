@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 import ssl
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
+from .discretion import NOT_A_PATH, is_contents
 from .errors import BAD_INPUT, IO_FAILED, ClientError
 from .textfile import text_from
 
@@ -27,7 +28,7 @@ class Tls:
     """
 
     trusted: bytes | None
-    identity: bytes | None
+    identity: bytes | None = field(repr=False)
 
     @classmethod
     def read(cls, trust: str | Path | None, identity: str | Path | None) -> Tls:
@@ -39,6 +40,9 @@ class TlsFiles:
     """The files `tls_trust` and `tls_identity`, with their last usable contents."""
 
     def __init__(self, trust: str | Path | None, identity: str | Path | None) -> None:
+        for name, given in (("tls_trust", trust), ("tls_identity", identity)):
+            if given is not None and is_contents(given):
+                raise ClientError(f"{name} cannot be used for TLS: {NOT_A_PATH}")._coded(IO_FAILED)
         # The program may change its directory later. Links stay unresolved, since a renewal may
         # point them at new files.
         self.trust, self.identity = (None if path is None else Path(path).absolute() for path in (trust, identity))

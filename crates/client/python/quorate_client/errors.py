@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Self
 
+from .discretion import without_secrets
+
 # The codes that have no class of their own.
 NO_ENDPOINT, BAD_INPUT, IO_FAILED, WRONG_CLOCK, BAD_KEY, WRONG_LEDGER = "Q0104", "Q0106", "Q0204", "Q0206", "Q0301", "Q0303"
 TOO_LARGE, NO_APPLICATION, UNKNOWN, NOT_FOUND = "Q0404", "Q0414", "Q0504", "Q0506"
@@ -18,6 +20,9 @@ class QuorateError(Exception):
     """
 
     code = "Q0505"
+
+    def __init__(self, *args: object) -> None:
+        super().__init__(*(without_secrets(one) if isinstance(one, str) else one for one in args))
 
     def _coded(self, code: str) -> Self:
         """Gives this error another code than that of its class."""

@@ -69,18 +69,24 @@ def public_key_to_text(key: bytes) -> str:
     return f"{_PREFIX}1" + "".join(_CHARSET[value] for value in data + checksum)
 
 
+def _shown(text: str) -> str:
+    """Quotes only a name, or what is nearly a public key. Any other text may be a secret one."""
+    is_harmless = len(text) < 32 or re.fullmatch(r"(?is)\s*qpk1.{0,66}", text)
+    return repr(text) if is_harmless else f"a text of {len(text)} characters"
+
+
 def public_key_from_text(text: str) -> bytes:
     """Reads a public key of the form `qpk1…`."""
     lowered = text.lower() if text.isupper() else text
     body = lowered.removeprefix(f"{_PREFIX}1")
     if body == lowered or not _DIGIT_VALUES.keys() >= set(body):
-        raise KeyFileError(f"{text!r} is not a public key of the form qpk1…")
+        raise KeyFileError(f"{_shown(text)} is not a public key of the form qpk1…")
     digits = [_DIGIT_VALUES[digit] for digit in body]
     if _polymod([*_EXPANDED, *digits]) != _BECH32M:
-        raise KeyFileError(f"{text!r} has a typing error: the checksum does not match")
+        raise KeyFileError(f"{_shown(text)} has a typing error: the checksum does not match")
     number = int(body[:-_CHECK_DIGITS].translate(_TO_BASE_32), 32)
     if len(body) != _DIGITS + _CHECK_DIGITS or number & _PADDING:
-        raise KeyFileError(f"{text!r} is not a public key of the form qpk1…")
+        raise KeyFileError(f"{_shown(text)} is not a public key of the form qpk1…")
     return (number >> _PADDING_BITS).to_bytes(32, "big")
 
 

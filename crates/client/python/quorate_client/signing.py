@@ -7,10 +7,11 @@ import contextlib
 import os
 import sys
 import threading
+from dataclasses import replace
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
-from .agent import read_key
+from .agent import AgentKey, read_key
 from .errors import BAD_KEY, TOO_LARGE, InputError, SignerError
 from .keys import Key, Signer, verify_strict
 
@@ -21,7 +22,9 @@ _AT_ONCE = 4
 class Signing:
     """Guards a signer: keeps to its limit, verifies its signatures, and names it in errors."""
 
-    def __init__(self, key: Signer | str | Path) -> None:
+    def __init__(self, key: Signer | str | Path, timeout: float = 10.0) -> None:
+        """`timeout` is that of the client."""
+        self.timeout = timeout
         self._signer = signer = read_key(key) if isinstance(key, (str, bytes, os.PathLike)) else key
         if not isinstance(signer, Signer) or not isinstance(signer.public, bytes) or len(signer.public) != 32:
             why = "the key must be a path, or have `public` (32 bytes) and `sign`, like a `Key`"
@@ -36,13 +39,16 @@ class Signing:
         if size > self.max_bytes:
             raise InputError(f"{self.name} signs at most {self.max_bytes} bytes, but this message has {size}")._coded(TOO_LARGE)
 
-    def sign(self, message: bytes) -> bytes:
+    def sign(self, message: bytes, timeout: float | None = None) -> bytes:
         """Blocks while the signer works."""
         if self._is_in_memory:
             return self._signer.sign(message)
         self.check_size(len(message))
+        signer = self._signer
+        if type(signer) is AgentKey and signer.timeout is None:
+            signer = replace(signer, timeout=self.timeout if timeout is None else timeout)
         try:
-            signature = self._signer.sign(message)
+            signature = signer.sign(message)
         except SignerError:
             raise
         except Exception as error:
@@ -66,7 +72,7 @@ class Signing:
         def work() -> None:
             result: bytes | Exception
             try:
-                result = self.sign(message)
+                result = self.sign(message, timeout)
             except Exception as error:
                 result = error
             with contextlib.suppress(RuntimeError):  # The loop may have been closed.

@@ -7,7 +7,10 @@ Windows. Any other encoding is refused, since a wrong guess would silently chang
 from __future__ import annotations
 
 import codecs
+import errno
 from pathlib import Path
+
+from .discretion import NOT_A_PATH, is_contents
 
 _MAX_BYTES = 16 << 20
 _MARK = "\ufeff"
@@ -19,6 +22,8 @@ class TextFileError(ValueError):
 
 def read_text(path: str | Path) -> str:
     """Reads a text file of at most `_MAX_BYTES`."""
+    if isinstance(path, (str, bytes, Path)) and is_contents(path):
+        raise FileNotFoundError(errno.ENOENT, NOT_A_PATH)
     with open(path, "rb") as file:
         data = file.read(_MAX_BYTES + 1)
     if len(data) > _MAX_BYTES:
