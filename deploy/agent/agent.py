@@ -4,7 +4,8 @@
     agent.py SOCKET LIBRARY TOKEN LABEL < FILE_WITH_THE_PIN
 
 As it stands, it uses a PKCS#11 token, and needs the package python-pkcs11. For Vault, OpenBao or a KMS, replace
-`open_token`. It exits if the device fails, so that its supervisor starts it with a new session.
+`open_token`. It exits with 1 if the device fails, so that its supervisor starts it with a new session. It exits with 8
+if the device refuses the PIN. Do not restart it then: a device that counts the tries would lock.
 """
 
 import contextlib
@@ -20,6 +21,7 @@ FAILURE, LIST, KEYS, SIGN, SIGNATURE = (bytes([number]) for number in (5, 11, 12
 MAX_REQUEST_BYTES = 256 << 10
 # A client that sends or reads nothing for this long loses its connection.
 PATIENCE_S = 10
+EXIT_WRONG_PIN = 8
 
 Sign = Callable[[bytes], bytes]
 
@@ -29,7 +31,12 @@ def open_token(library: str, token: str, label: str, pin: str) -> tuple[bytes, S
     import pkcs11
     from pkcs11 import Attribute, Mechanism, ObjectClass
 
-    session = pkcs11.lib(library).get_token(token_label=token).open(user_pin=pin)
+    device = pkcs11.lib(library).get_token(token_label=token)
+    try:
+        session = device.open(user_pin=pin)
+    except (pkcs11.PinIncorrect, pkcs11.PinInvalid, pkcs11.PinLenRange, pkcs11.PinExpired, pkcs11.PinLocked) as error:
+        print(f"{token} refuses the PIN ({type(error).__name__}): correct it before the next start", file=sys.stderr)
+        sys.exit(EXIT_WRONG_PIN)
     public = session.get_key(ObjectClass.PUBLIC_KEY, label=label)[Attribute.EC_POINT][-32:]
     secret = session.get_key(ObjectClass.PRIVATE_KEY, label=label)
     return public, lambda message: secret.sign(message, mechanism=Mechanism.EDDSA)

@@ -12,7 +12,7 @@ import pytest
 import wasmtime
 
 from driver import DRIVERS
-from ledger import ROOT, running, until
+from ledger import PATIENCE_S, ROOT, running, until
 
 pytestmark = pytest.mark.hsm
 
@@ -72,6 +72,12 @@ def ledger(tmp_path_factory, agents):
 def test_each_client_writes_and_reads_a_private_ledger(call, ledger, name, key):
     assert call(ledger, "put", name, "x" * 9000, key=key).value == "committed"
     assert call(ledger, "get", name, "current", key=key).value == "x" * 9000
+
+
+def test_the_example_agent_tells_a_wrong_pin_by_its_exit_code(agents, tmp_path):
+    command = [sys.executable, ROOT / "deploy/agent/agent.py", tmp_path / "agent", LIBRARY, "bank", "carol"]
+    done = subprocess.run(command, input="0000\n", capture_output=True, text=True, timeout=PATIENCE_S)
+    assert done.returncode == 8 and "refuses the PIN" in done.stderr and "0000" not in done.stderr, done
 
 
 def test_a_client_rotates_from_a_file_to_the_token_and_within_it(ledger):

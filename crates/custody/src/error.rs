@@ -55,11 +55,11 @@ impl SignFault {
     pub const fn fix(&self) -> &'static str {
         match self {
             Self::Failed(_) | Self::Malformed => {
-                "start the agent, or correct the line `agent:` in the key file"
+                "start the agent as the same user as this program, or correct the line `agent:` in the key file"
             }
             Self::Late(_) => "check the agent and its device, or allow a longer timeout",
             Self::Refused => {
-                "load the key into the agent again; to list its keys: SSH_AUTH_SOCK=PATH ssh-add -l"
+                "load the key into the agent again; with OpenSSH and a token, first remove the token: SSH_AUTH_SOCK=PATH ssh-add -e LIBRARY"
             }
             Self::WrongSignature => {
                 "check that the key file belongs to this agent, and that the key is Ed25519"
