@@ -53,6 +53,8 @@ class Gateways:
         # The methods that the first node answers at every gateway.
         self.only_first = {method.name for method in SERVICE.methods if alike and method.name not in OWN_ANSWERS}
         self.requests: list[str] = []
+        # If this is a list, it gets the bytes of each request.
+        self.received: list[bytes] | None = None
         self.addresses: list[str] = []
         self._channels = [grpc.insecure_channel(node, OPTIONS) for node in ledger.nodes]
         self._servers = [grpc.server(ThreadPoolExecutor(64), options=OPTIONS) for _ in self._channels]
@@ -68,6 +70,8 @@ class Gateways:
         def counted() -> Iterator[bytes]:
             try:
                 for request in requests:
+                    if self.received is not None:
+                        self.received.append(request)
                     if index in self.down:
                         context.cancel()
                         return

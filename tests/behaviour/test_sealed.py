@@ -164,6 +164,37 @@ def test_go_agrees_with_each_sdk(call, kind, ledger, other, author, name, ann, e
         assert go_verify(other, text) == call(ledger, "verify_disclosure", text, []).value == shown
 
 
+WAYS = ["put", "put_for", "put_if_absent", "cas", "append", "execute", "sign", "execute_payload", "contract.call"]
+WAYS += ["writer.put", "writer.put_for", "writer.append"]
+# These give the options to what makes the operation, the contract's handle or the writer.
+MAKERS = ["operation", "contract", "writer"]
+
+
+def test_no_way_of_writing_sends_plaintext_if_asked_for_secrecy(call, ledger, author, name, ann):
+    me, has_options = qpk(author.public), call.name != "rust"
+    wishes = [{"readers": [me]}, {"reader": me}, {"raeders": [me]}, {"detached": True}, {"dryRun": True}]
+    ways = WAYS + MAKERS if has_options else WAYS
+    ways = ways + [f"async {way}" for way in ways] if call.name == "python" else ways
+    with Gateways(ledger) as gateways, call.client(ledger, via=gateways.addresses) as client:
+        gateways.received = []
+
+        def has_arrived(data):
+            return any(data in request for request in gateways.received)
+
+        for way in ways:
+            for wish in wishes if has_options else []:
+                answer = client("write_by", way, name, PLAIN.hex(), wish)
+                assert refuses(answer, "Q0106", naming=next(iter(wish))), (way, wish, answer)
+            for is_detached in (False, True):
+                kind, place = "topic" if "append" in way else "key", f"{name}{way}/{is_detached}"
+                stored = client("seal", kind, place, PLAIN.hex(), [ann.named], is_detached).value["stored"]
+                assert client("write_by", way, place, stored, {}).value is None
+                assert has_arrived(bytes.fromhex(stored)), way
+            control = f"anybody may read what {way} writes".encode()
+            assert client("write_by", way, f"{name}{way}", control.hex(), {}).value is None
+            assert has_arrived(control) and not has_arrived(PLAIN), way
+
+
 def test_a_value_opens_only_in_its_place_and_for_its_readers(call, ledger, other, ann, eve):
     stored = other.seal(PLAIN, key="deal", readers=[ann.public]).hex()
     wrong = {

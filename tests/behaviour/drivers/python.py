@@ -96,6 +96,46 @@ def unhex(digits: str | None) -> bytes | None:
     return None if digits is None else bytes.fromhex(digits)
 
 
+def write_by(client: Client, way: str, name: str, value: bytes, options: dict[str, Any]) -> Any:
+    """A way that begins with `async ` uses the `AsyncClient` inside the client."""
+
+    def begin(ledger: Any) -> Any:
+        match way.removeprefix("async "):
+            case "put" | "put_if_absent" | "append" as method:
+                return getattr(ledger, method)(name, value, **options)
+            case "put_for":
+                return ledger.put_for(name, value, 600, **options)
+            case "cas":
+                return ledger.cas(name, None, value, **options)
+            case "execute":
+                return ledger.execute([Put(name, value)], **options)
+            case "operation":
+                return ledger.execute([Put(name, value, **options)])
+            case "sign":
+                return ledger.submit(ledger.sign([Put(name, value)], **options))
+            case "execute_payload":
+                return ledger.execute_payload("absent", value, **options)
+            case "contract.call":
+                return ledger.contract("absent").call(value, **options)
+            case "contract":
+                return ledger.contract("absent", **options).call(value)
+            case "writer":
+                return ledger.writer(**options).put(name, value)
+            case "writer.put" | "writer.append" as method:
+                return getattr(ledger.writer(), method.removeprefix("writer."))(name, value, **options)
+            case "writer.put_for":
+                return ledger.writer().put_for(name, value, 600, **options)
+        raise ValueError(f"there is no way {way}")
+
+    async def in_loop() -> Any:
+        return await begin(client._client)
+
+    if way.startswith("async "):
+        return client._loop.run(in_loop())
+    begun = begin(client)
+    return begun.result() if "writer" in way else begun
+
+
 def call(client: Client, words: list[Any]) -> Answer:
     match words:
         case ["put" | "cas" | "outcome" as name, *args]:
@@ -211,6 +251,12 @@ def call(client: Client, words: list[Any]) -> Answer:
             return both(client.contract(name).keys())
         case ["query", name]:
             return both(client.contract(name).query("x"))
+        case ["write_by", way, name, digits, options]:
+            try:
+                write_by(client, way, name, bytes.fromhex(digits), options)
+            except TypeError as error:
+                return {"error": "Q0106", "text": str(error)}
+            return {}
         case ["publish_reader", file]:
             client.publish_reader(ReaderKey.read(file).public)
             return {}

@@ -1,8 +1,42 @@
 //! The calls for sealed values.
 
 use quorate_client::sealed::{Disclosure, DisclosureError, Name, Opener, Reader, ReaderKey, Recipient};
-use quorate_client::{Client, Error, LedgerId, Receipt, public_key_from_text, public_key_to_text};
+use quorate_client::{
+    Client, Error, LedgerId, Operation, Operations, Receipt, public_key_from_text, public_key_to_text,
+};
 use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Rust's calls have no options, since the compiler refuses any further argument.
+async fn write_by(client: &Client, way: &str, name: &str, value: Vec<u8>) -> Result<(), Error> {
+    let (kv, lasts) = (client.kv(), Duration::from_secs(600));
+    let put = Operations(vec![Operation::Put { key: name.into(), value: value.clone() }]);
+    match way {
+        "put" => drop(kv.put(name, value).await?),
+        "put_for" => drop(kv.put_for(name, value, lasts).await?),
+        "put_if_absent" => drop(kv.put_if_absent(name, value).await?),
+        "cas" => drop(kv.cas(name, None, value).await?),
+        "append" => drop(client.topic(name).append(value).await?),
+        "execute" => drop(client.execute(&put).await?),
+        "sign" => {
+            let signed = client.sign_async(&put).await?;
+            drop(client.submit(signed).await?);
+        }
+        "execute_payload" => drop(client.execute_payload("absent", &value).await?),
+        "contract.call" => drop(client.contract("absent").call(value).await?),
+        _ => {
+            let writer = client.writer();
+            let pending = match way {
+                "writer.put" => writer.put(name, value),
+                "writer.put_for" => writer.put_for(name, value, lasts),
+                "writer.append" => writer.append(name, value),
+                other => panic!("there is no way {other}"),
+            };
+            pending.await?;
+        }
+    }
+    Ok(())
+}
 
 pub(crate) async fn call(client: &Client, call: &str, args: &[Value]) -> Result<Value, Error> {
     let word = |at: usize| args[at].as_str().expect("a string");
@@ -20,6 +54,7 @@ pub(crate) async fn call(client: &Client, call: &str, args: &[Value]) -> Result<
         "publish_reader" => {
             client.publish_reader(&ReaderKey::read_file(word(0))?.public()).await.map(|_| Value::Null)?
         }
+        "write_by" => write_by(client, word(0), word(1), bytes(2)).await.map(|()| Value::Null)?,
         "seal" => {
             let recipient = |text: &str| match text.strip_prefix('@') {
                 Some(path) => Reader::read_file(path).map(Recipient::from),
