@@ -64,6 +64,15 @@ fn to_pem(label: &str, begins: &[u8], key: &[u8]) -> String {
     pem::encode_string(label, LineEnding::LF, &der).expect("a key must have a PEM form")
 }
 
+/// Refuses the text of a secret key in place of its path, which an error would quote.
+fn check_path(path: &Path) -> Result<(), KeyError> {
+    if !path.to_string_lossy().contains("PRIVATE KEY-----") {
+        return Ok(());
+    }
+    let advice = std::io::Error::new(std::io::ErrorKind::NotFound, "for the text of a key, call `from_pem`");
+    Err(KeyError::Io("no such file".to_owned(), advice))
+}
+
 impl ReaderKey {
     /// Makes a random key.
     ///
@@ -109,6 +118,7 @@ impl ReaderKey {
     /// # Errors
     /// If it has no secret reader key, or users other than its owner can read it.
     pub fn read_file(path: impl AsRef<Path>) -> Result<Self, ReaderFileError> {
+        check_path(path.as_ref())?;
         match read_secret(path.as_ref()) {
             Err(KeyError::NotAKeyFile(name)) => Err(ReaderFileError::NoSecret(name)),
             text => Self::from_pem(&text?, &path.as_ref().display().to_string()),
@@ -159,6 +169,7 @@ impl Reader {
     /// # Errors
     /// If it has no public reader key, or a weak one.
     pub fn read_file(path: impl AsRef<Path>) -> Result<Self, ReaderFileError> {
+        check_path(path.as_ref())?;
         let name = path.as_ref().display().to_string();
         let text = text_file::read(path.as_ref(), MAX_FILE_BYTES).map_err(|error| match error {
             text_file::TextFileError::Io(error) => KeyError::Io(name.clone(), error),

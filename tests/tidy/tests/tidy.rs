@@ -29,7 +29,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("node", "system types crypto custody codec pbft ledger storage engine proof api network"),
     ("client", "system types crypto custody sealed codec proof api"),
     ("testnet", "system types crypto storage proof node client"),
-    ("proxy", "types crypto ledger proof api client"),
+    ("proxy", "system types crypto ledger proof api client"),
     ("sql", "types crypto codec ledger proof"),
     ("console", "types proof api client testnet"),
     (

@@ -14,7 +14,7 @@ const PREFIX: &str = "QUORATE_";
 /// The variable of `--endpoint`, and its second name, which counts if the first is not set.
 const ENDPOINTS: [&str; 2] = ["QUORATE_ENDPOINTS", "QUORATE_ENDPOINT"];
 /// Variables that `dev`, `lock`, `elect` and the watches set for the commands that they run.
-const GIVEN: [&str; 14] = [
+const GIVEN: [&str; 15] = [
     "QUORATE_PROXY",
     "QUORATE_LOCK_NAME",
     "QUORATE_LOCK_HOLDERS",
@@ -29,6 +29,7 @@ const GIVEN: [&str; 14] = [
     "QUORATE_WATCH_INDEX",
     "QUORATE_WATCH_KEY_HEX",
     "QUORATE_WATCH_AUTHOR",
+    "QUORATE_WATCH_AUTHOR_STATE",
 ];
 
 impl Cli {

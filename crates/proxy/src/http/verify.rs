@@ -5,6 +5,7 @@ use super::body::{Json, Text};
 use super::bytes::split;
 use super::operations::{Flat, Held, revision};
 use super::problem::{Problem, beginning};
+use super::sealing::ledger_ids;
 use super::writes::Outcome;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -21,8 +22,6 @@ use utoipa::ToSchema;
 
 /// A proof grows with the transaction, its output, and the epochs of the ledger.
 const MAX_BYTES: usize = 16 << 20;
-/// Each costs the check of a signature.
-const MAX_SEALED_ON: usize = 64;
 const WHAT_TO_SEND: &str = "send the `receipt` of `submit` or the `proof` of `get` in the field `proof`; or save \
     it with `jq -r .receipt`, and send that file";
 
@@ -129,11 +128,7 @@ pub(super) async fn verify(
             return proven(&trust, &body.text, &[]);
         }
         let VerifyRequest { proof, sealed_on } = body.parse().map_err(wrong)?;
-        let sealed_on =
-            sealed_on.iter().map(|id| id.parse()).take(MAX_SEALED_ON + 1).collect::<Result<Vec<_>, _>>();
-        let sealed_on = sealed_on.ok().filter(|ids| ids.len() <= MAX_SEALED_ON);
-        let bad = || Problem::input(format!("`sealed_on` takes up to {MAX_SEALED_ON} ledger ids, in hex"));
-        proven(&trust, &proof, &sealed_on.ok_or_else(bad)?)
+        proven(&trust, &proof, &ledger_ids(&sealed_on)?)
     });
     checked.await.map_err(|_| Problem::busy("it is stopping"))?.map(Json)
 }

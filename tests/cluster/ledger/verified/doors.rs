@@ -66,7 +66,11 @@ fn both_doors_give_one_verdict_on_each_kind_of_proof() {
     }
     let shown = caller.post("verify", &proofs[4]).json();
     assert_eq!(json!([shown["key"], shown["value"], shown["read"]]), json!(["deal", "secret", false]));
-    assert_eq!(shown["author"], shown["sender"]);
+    assert_eq!((&shown["author"], &shown["sent_by_author"]), (&shown["sender"], &json!(true)));
+    let got = net.json(&words("kv get deal --receipt read.json"));
+    let disclosed = net.text("receipt disclose read.json --open reader.pem");
+    let shown = caller.call("verify", &json!({ "proof": disclosed }));
+    assert_eq!((&shown["revision"], &shown["sent_by_author"]), (&got["revision"], &json!(false)));
 }
 
 #[test]

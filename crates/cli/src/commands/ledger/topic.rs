@@ -2,6 +2,7 @@
 
 mod documents;
 mod read;
+mod watch;
 
 use crate::archive::with_old_entries;
 use crate::checks::{has_keys, named};
@@ -9,22 +10,18 @@ use crate::commands::ledger::bulk::{self, Lines};
 use crate::commands::ledger::history::{self, History, Range};
 use crate::commands::ledger::sealing::{Open, Seal};
 use crate::context::Context;
-use crate::escape::{shell_word, shown};
 use crate::failure::Result;
 use crate::outcome::{Fence, Write, line};
 use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, next_after};
-use crate::schema::{Hash, Schema, Written};
-use crate::watch::{Event, EventId, Watch, blocks};
+use crate::schema::{Schema, Written};
+use crate::watch::{EventId, Watch};
 use clap::Subcommand;
-use documents::{ListedTopic, TOPIC_APPEND, TOPIC_LIST, TOPIC_READ, TOPIC_WATCH, WatchedEntry};
-use quorate_api::json::{Bytes, revision};
+use documents::{ListedTopic, TOPIC_APPEND, TOPIC_LIST, TOPIC_READ, TOPIC_WATCH};
+use quorate_api::json::Bytes;
 use quorate_client::sealed::Name;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage};
-use quorate_client::{
-    Appended, ClientError, ErrorCode, Guarantee, LocalRead, Operation, OperationOutput, Pager, VerifiedBlock,
-    v1,
-};
+use quorate_client::{ClientError, ErrorCode, Guarantee, LocalRead, Operation, OperationOutput, Pager, v1};
 use read::Read;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -176,49 +173,9 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, &consistency).await
         }
         Topic::Watch { topic, mut watch, open, raw } => {
-            follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, &open, raw).await
+            watch::follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, &open, raw).await
         }
     }
-}
-
-async fn follow(context: &Context, topic: &[u8], watch: &Watch, open: &Open, raw: bool) -> Result {
-    named("topic", topic)?;
-    let of_topic = |block: &VerifiedBlock| -> Vec<Appended> {
-        block.appended().into_iter().filter(|appended| appended.topic == topic).collect()
-    };
-    let client = context.client(None).await?;
-    has_keys(&client).await?;
-    let opening = open.read(client.trust().ledger())?;
-    let subject = format!("topic watch {}", shell_word(topic));
-    blocks(context, &client, (watch, subject), of_topic, |block, entry, place, names| {
-        let item = opening.item(&Name::topic(topic), entry.entry);
-        if raw {
-            item.warn_if_left_out(context.output, &format!("entry {}", entry.place));
-        }
-        let made_by = (0..).zip(&block.transactions).find(|(_, (id, ..))| *id == entry.id);
-        let sender = made_by.map(|(_, (_, signed, _))| signed.transaction.sender);
-        let document = TOPIC_WATCH.of(&WatchedEntry {
-            topic: Bytes::of(topic),
-            index: entry.place,
-            entry: item.content(),
-            txid: Hash::of(entry.id),
-            height: block.header.height.get(),
-            sealing: item.sealing(),
-            sender: sender.map(|sender| names.sender(&sender)),
-        });
-        let by = item.end_of_line(names) + &names.end_of_line(context.output, sender.as_ref());
-        Event {
-            place,
-            document,
-            line: (!raw).then(|| format!("{}\t{}{by}", entry.place, shown(item.bytes()))),
-            kind: item.event("append"),
-            key: entry.topic,
-            value: item.bytes().to_vec(),
-            revision: made_by.map(|(index, _)| revision(block.header.height.get(), index)),
-            index: Some(entry.place),
-        }
-    })
-    .await
 }
 
 /// Reads a page of topics from a node that runs an older release. That node can list only the first

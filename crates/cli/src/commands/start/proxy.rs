@@ -138,7 +138,7 @@ impl Running {
             cache = if keeps_cache { cache::claim(context, &client, protocols).await } else { None };
             let started = Store::start_with_cache(client.clone(), options, cache.clone()).await;
             let store = store.insert(started.map_err(not_started)?);
-            let receipts = receipts(store.clone(), client.clone());
+            let receipts = receipts(store.clone(), client.clone(), ports.etcd.users.clone());
             served.extend(protocols.mirrored().map(|(name, address, routes)| {
                 (name, address, routes(store.clone(), protocols, &ports, receipts.clone()))
             }));

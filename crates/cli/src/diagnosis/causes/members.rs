@@ -230,7 +230,7 @@ fn advice(kind: &str) -> (&'static str, &'static str) {
         ),
         alarm::SIGNER_AWAY => (
             "signer",
-            "start the agent, and load the key into it; the replica then votes again without a restart",
+            "start the agent as the node's user, and load the key into it; the replica then votes again without a restart",
         ),
         alarm::SLOW_SIGNER => (
             "signer",

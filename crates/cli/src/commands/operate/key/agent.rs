@@ -40,7 +40,7 @@ impl Options {
             Failure::new(ErrorCode::BadKey)
                 .what("the agent cannot be used")
                 .why(error.to_string())
-                .only_fix("start the agent at this socket, and load the key into it: ssh-agent -a SOCKET")
+                .only_fix("start the agent as this user, and load the key into it: ssh-agent -a SOCKET")
         };
         let key = self.choose(&socket, &agent::list(&socket, context.global.timeout).map_err(unusable)?)?;
         let reference =
