@@ -125,3 +125,13 @@ def test_a_cursor_passes_junk_but_nothing_for_the_published_key(ledger, kind, wr
         run(ledger, f"{kind} {write} orders mine --for {kind}")
         assert process.wait(PATIENCE_S) != 0 and len(lines(2)) == 2
     assert json.loads(run(ledger, f"{watch} --open {kind}.new --once", kind))[field] == "mine"
+
+
+@pytest.mark.parametrize(
+    "line", ["kv get k --key=", "kv get k --key ", "kv get k --open=", "kv put k v --for=", "-o json client add x -- "]
+)
+def test_no_error_quotes_a_secret_key(ledger, line):
+    secret = ledger.key("client").read_text()
+    *words, last = line.split(" ")
+    done = ledger.attempt(*words, last + secret)
+    assert done.returncode != 0 and secret.splitlines()[1][24:] not in done.stdout + done.stderr

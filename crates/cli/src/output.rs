@@ -8,6 +8,7 @@ use crate::colour::{self, Color, Line, Tone};
 use crate::escape::{cell, escaped, for_terminal, harmless, shown};
 use crate::failure::Failure;
 use clap::ValueEnum;
+use quorate_crypto::discretion::without_secrets;
 use quorate_types::ErrorCode;
 use serde_json::Value;
 use std::io::{BufRead, IsTerminal, Read, Write};
@@ -282,7 +283,7 @@ pub(crate) fn end_with(message: &clap::Error, color: Color) -> ! {
 /// Writes a line to stderr, ignoring errors. If stderr goes to a full disk, the command must keep
 /// running, because it may be holding a lock.
 pub(crate) fn to_stderr(text: impl std::fmt::Display) {
-    let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
+    let _ = std::io::stderr().write_all(without_secrets(&format!("{text}\n")).as_bytes());
 }
 
 /// Asks a question on the terminal. Returns `None` without one, or without a clear answer.

@@ -7,7 +7,6 @@ use crate::gateways::{
 };
 use crate::read::{Freshness, read_keys};
 use crate::relay::Relay;
-use crate::secrets;
 use crate::session::{Session, SessionError, Warn};
 use crate::signing::{LastFailure, QueuedKey};
 use futures_util::StreamExt;
@@ -15,6 +14,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::{EndpointError, Tls, TlsFiles, certificates, identity, v1};
 use quorate_crypto::Ed25519Signer;
+use quorate_crypto::discretion::file_name;
 use quorate_custody::SigningKey;
 use quorate_proof::{TrustRoot, genesis_file};
 use quorate_types::{Epoch, LedgerId, RegistryMode, StateKey};
@@ -192,7 +192,7 @@ impl Builder {
     /// # Errors
     /// If the file cannot be read, or the genesis is invalid.
     pub fn genesis_file(self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        Ok(self.genesis(TrustRoot::read_file(secrets::file(path.as_ref())?)?))
+        Ok(self.genesis(TrustRoot::read_file(path)?))
     }
 
     /// Sets the ledger id, which is the hash of the genesis. Use this method if you have no genesis
@@ -224,7 +224,7 @@ impl Builder {
     /// # Errors
     /// If the file holds no key, or holds a secret that is readable by anyone but its owner.
     pub fn key_file(self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        Ok(self.signer(SigningKey::read_file(secrets::file(path.as_ref())?, None)?))
+        Ok(self.signer(SigningKey::read_file(path.as_ref(), None)?))
     }
 
     /// Reads the client's transaction signing key from the encrypted file at `path`.
@@ -233,7 +233,7 @@ impl Builder {
     /// If the file holds no key or is readable by anyone but its owner, or if `passphrase` is
     /// wrong.
     pub fn encrypted_key_file(self, path: impl AsRef<Path>, passphrase: &str) -> Result<Self, ClientError> {
-        Ok(self.signer(SigningKey::read_file(secrets::file(path.as_ref())?, Some(passphrase))?))
+        Ok(self.signer(SigningKey::read_file(path.as_ref(), Some(passphrase))?))
     }
 
     /// Stores the session in a file in `directory`, so that the next process continues the same
@@ -449,12 +449,9 @@ fn certificate_file(
     paths: &[&Path],
     check: impl Fn(&[u8]) -> Result<(), String>,
 ) -> Result<Vec<u8>, ClientError> {
-    let name = |path: &Path| path.display().to_string();
-    let read = |path: &&Path| {
-        std::fs::read(secrets::file(path)?).map_err(|error| ClientError::Io(name(path), error))
-    };
+    let read = |path: &&Path| std::fs::read(path).map_err(|error| ClientError::Io(file_name(path), error));
     let file = paths.iter().map(read).collect::<Result<Vec<_>, _>>()?.join(&b'\n');
-    let names = || paths.iter().copied().map(name).collect::<Vec<_>>().join(" with ");
+    let names = || paths.iter().copied().map(file_name).collect::<Vec<_>>().join(" with ");
     check(&file).map_err(|why| ClientError::Endpoint(EndpointError::File(names(), why)))?;
     Ok(file)
 }

@@ -98,7 +98,6 @@ pub mod lease;
 mod link;
 mod read;
 pub mod relay;
-mod secrets;
 mod session;
 mod signing;
 mod submit;
@@ -128,7 +127,6 @@ pub use read::{
     ListHeights, Listing, LocalRead, NoAgreement, Pager, ProvenEntries, ProvenRead, TopicEntry,
     VerifiedBlock,
 };
-pub use secrets::public_key_from_text;
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};
 pub use unproven::Unproven;
@@ -137,7 +135,8 @@ pub use writer::{PendingWrite, WriteError, Writer, Written};
 pub use futures_util::stream::{BoxStream, Stream};
 pub use quorate_api::{Cause, EndpointError, Reason, condition, raises, v1};
 pub use quorate_crypto::{
-    Ed25519Signer, KeyError, MerklePath, Signer, SparsePath, public_key_to_text, transaction_id,
+    Ed25519Signer, KeyError, MerklePath, Signer, SparsePath, public_key_from_text, public_key_to_text,
+    transaction_id,
 };
 pub use quorate_custody::{ExternalSigner, Reference, SignError, SignFault, SigningKey};
 pub use quorate_proof::genesis_file::{self, GenesisFileError};

@@ -227,7 +227,7 @@ fn is_private(mode: u32, owner: u32) -> bool {
 
 /// Reads a file, on Unix only if its mode and owner are private.
 fn read_private(path: &Path) -> Result<Zeroizing<String>, KeyError> {
-    let name = path.display().to_string();
+    let name = crate::discretion::file_name(path);
     #[cfg(unix)]
     {
         use std::os::unix::fs::MetadataExt;
@@ -272,7 +272,7 @@ pub fn public_key_to_text(key: &PublicKey) -> String {
 /// # Errors
 /// If the text is not a public key.
 pub fn public_key_from_text(text: &str) -> Result<PublicKey, KeyError> {
-    let refused = || KeyError::NotAPublicKey(text.to_owned());
+    let refused = || KeyError::NotAPublicKey(crate::discretion::quotable(text));
     let checked =
         bech32::primitives::decode::CheckedHrpstring::new::<Bech32m>(text).map_err(|_| refused())?;
     let bytes: Vec<u8> = checked.byte_iter().collect();

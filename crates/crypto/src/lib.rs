@@ -15,6 +15,7 @@ pub mod cache;
 pub mod checked;
 pub mod claim;
 pub mod digest;
+pub mod discretion;
 pub mod ed25519;
 pub mod hashed;
 pub mod keys;

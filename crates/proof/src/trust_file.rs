@@ -29,7 +29,7 @@ impl TrustRoot {
     /// # Errors
     /// If the file cannot be read, is malformed, or its genesis breaks a rule.
     pub fn read_file(path: impl AsRef<Path>) -> Result<Self, TrustFileError> {
-        let (path, name) = (path.as_ref(), path.as_ref().display().to_string());
+        let (path, name) = (path.as_ref(), quorate_crypto::discretion::file_name(path.as_ref()));
         let text = match text_file::read(path, text_file::MAX_BYTES) {
             Ok(text) => text,
             Err(error) => return Err(TrustFileError::Text(name, error)),

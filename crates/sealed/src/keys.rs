@@ -5,6 +5,7 @@ use curve25519_dalek::traits::IsIdentity;
 use hpke::{Deserializable, Kem as _, Serializable};
 use pkcs8::LineEnding;
 use pkcs8::der::pem;
+use quorate_crypto::discretion::file_name;
 use quorate_crypto::keys::{der_in, read_secret};
 use quorate_crypto::{KeyError, sha256};
 use quorate_proof::sealed::SealError;
@@ -64,15 +65,6 @@ fn to_pem(label: &str, begins: &[u8], key: &[u8]) -> String {
     pem::encode_string(label, LineEnding::LF, &der).expect("a key must have a PEM form")
 }
 
-/// Refuses the text of a secret key in place of its path, which an error would quote.
-fn check_path(path: &Path) -> Result<(), KeyError> {
-    if !path.to_string_lossy().contains("PRIVATE KEY-----") {
-        return Ok(());
-    }
-    let advice = std::io::Error::new(std::io::ErrorKind::NotFound, "for the text of a key, call `from_pem`");
-    Err(KeyError::Io("no such file".to_owned(), advice))
-}
-
 impl ReaderKey {
     /// Makes a random key.
     ///
@@ -118,7 +110,6 @@ impl ReaderKey {
     /// # Errors
     /// If it has no secret reader key, or users other than its owner can read it.
     pub fn read_file(path: impl AsRef<Path>) -> Result<Self, ReaderFileError> {
-        check_path(path.as_ref())?;
         match read_secret(path.as_ref()) {
             Err(KeyError::NotAKeyFile(name)) => Err(ReaderFileError::NoSecret(name)),
             text => Self::from_pem(&text?, &path.as_ref().display().to_string()),
@@ -169,8 +160,7 @@ impl Reader {
     /// # Errors
     /// If it has no public reader key, or a weak one.
     pub fn read_file(path: impl AsRef<Path>) -> Result<Self, ReaderFileError> {
-        check_path(path.as_ref())?;
-        let name = path.as_ref().display().to_string();
+        let name = file_name(path.as_ref());
         let text = text_file::read(path.as_ref(), MAX_FILE_BYTES).map_err(|error| match error {
             text_file::TextFileError::Io(error) => KeyError::Io(name.clone(), error),
             error => KeyError::NotText(name.clone(), error),

@@ -36,12 +36,22 @@ pub struct VerifiedDisclosure {
     pub sender: PublicKey,
     /// Whether the transaction has only read the value. The key then held it at that time.
     pub is_read: bool,
+    /// For a read: the block of the write that it has found, and that write's index. This proves no writer.
+    pub written_at: Option<(u64, u32)>,
     /// The ledger that the value was sealed on.
     pub sealed_on: LedgerId,
     /// The value's commitment, which is the same in all its copies.
     pub commitment: Digest,
     /// The transaction, and its block.
     pub receipt: VerifiedReceipt,
+}
+
+impl VerifiedDisclosure {
+    /// Whether the author has written the value by this transaction. Otherwise the author may have withdrawn
+    /// the value by then, or its key may have been revoked.
+    pub fn is_sent_by_author(&self) -> bool {
+        !self.is_read && self.sender == self.author
+    }
 }
 
 /// Why a disclosure cannot be made, or does not verify.
@@ -142,11 +152,19 @@ impl Disclosure {
         if context.commitment(&self.salt, &self.value)? != stored.commitment {
             return Err(SealError::Contents.into());
         }
+        let effects = self.receipt.transaction.transaction.effects(&self.receipt.result);
+        let written_at = effects.into_iter().find_map(|effect| match effect.kind {
+            EffectKind::Read(Some(found)) if effect.operation == self.operation => {
+                Some((found.height, found.index))
+            }
+            _ => None,
+        });
         Ok(VerifiedDisclosure {
             name,
             author: stored.author,
             sender: self.receipt.transaction.transaction.sender,
             is_read,
+            written_at,
             sealed_on: context.ledger(),
             commitment: stored.commitment,
             receipt,

@@ -14,7 +14,6 @@ use quorate_client::{
 };
 use quorate_proof::sealed::{Name, VerifiedDisclosure};
 use quorate_proof::{Facts, ProofFile, ProofFileError, Subject, VerifiedProof};
-use quorate_types::effects::EffectKind;
 use quorate_types::state::split_namespace;
 use quorate_types::{coord, operation};
 use serde::{Deserialize, Serialize};
@@ -143,9 +142,8 @@ fn refused(error: ProofFileError) -> Problem {
 }
 
 fn proven(trust: &TrustRoot, text: &str, sealed_on: &[LedgerId]) -> Result<Proven, Problem> {
-    let file = ProofFile::from_json(text).map_err(refused)?;
-    let read_at = read_revision(&file);
-    let VerifiedProof { facts, header, .. } = file.verify(trust, sealed_on).map_err(refused)?;
+    let VerifiedProof { facts, header, .. } =
+        ProofFile::from_json(text).and_then(|file| file.verify(trust, sealed_on)).map_err(refused)?;
     Ok(match facts {
         Facts::Receipt(receipt, verified) => {
             let done = ProvenOutcome { receipt, verified };
@@ -162,21 +160,9 @@ fn proven(trust: &TrustRoot, text: &str, sealed_on: &[LedgerId]) -> Result<Prove
             let sender = Some(public_key_to_text(&rights.key));
             Proven { sender, may_send, may_read, ..Proven::at("rights", &header) }
         }
-        Facts::Disclosure(value, verified) => {
-            Proven { revision: read_at, ..Proven::at("disclosure", &header) }.with_sealed(value, verified)
-        }
+        Facts::Disclosure(value, verified) => Proven::at("disclosure", &header).with_sealed(value, verified),
         _ => return Err(refused(ProofFileError::NoProof(String::new()))),
     })
-}
-
-/// If `file` discloses a read, the revision of the value that it has returned.
-fn read_revision(file: &ProofFile) -> Option<String> {
-    let ProofFile::Disclosure(disclosure) = file else { return None };
-    let effects = disclosure.receipt.transaction.transaction.effects(&disclosure.receipt.result);
-    match effects.into_iter().find(|effect| effect.operation == disclosure.operation)?.kind {
-        EffectKind::Read(found) => found.map(|found| revision(found.height, found.index)),
-        _ => None,
-    }
 }
 
 impl Proven {
@@ -226,8 +212,9 @@ impl Proven {
     fn with_sealed(self, value: Vec<u8>, verified: VerifiedDisclosure) -> Self {
         let [author, sender] = [verified.author, verified.sender].map(|key| Some(public_key_to_text(&key)));
         let keyed = self.with_key(operation::APP, verified.name.bytes(), Some(value));
-        let sent_by_author = Some(!verified.is_read && author == sender);
-        let proven = Self { author, sender, sent_by_author, read: Some(verified.is_read), ..keyed };
+        let sent_by_author = Some(verified.is_sent_by_author());
+        let revision = verified.written_at.map(|(height, index)| revision(height, index));
+        let proven = Self { author, sender, sent_by_author, revision, read: Some(verified.is_read), ..keyed };
         match verified.name {
             Name::Key(_) => proven,
             _ => Self { key: None, key_hex: None, topic: proven.key, topic_hex: proven.key_hex, ..proven },

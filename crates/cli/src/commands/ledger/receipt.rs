@@ -158,7 +158,7 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &
     }
     let trust = context.trust()?;
     let (proof, claim) = (read(path)?, notarised.map(|file| Claim::of(file, &trust)).transpose()?);
-    let (ledger, read_at) = (proof.ledger(), disclosure::read_revision(&proof));
+    let ledger = proof.ledger();
     let VerifiedProof { facts, signed_by, needed, .. } =
         proof.verify(&trust, sealed_on).map_err(|error| {
             disclosure::advised(
@@ -198,9 +198,7 @@ fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &
             let found = RightsVerified { rights: Rights::of(&rights), valid: signed.valid() };
             signed.print(context, &RIGHTS_VERIFY.of(&found), &rights_text(&rights), None);
         }
-        (Facts::Disclosure(value, proven), None) => {
-            disclosure::print(context, &signed, &value, &proven, read_at)
-        }
+        (Facts::Disclosure(value, proven), None) => disclosure::print(context, &signed, &value, &proven),
         (Facts::Expiry(..), Some(claim)) => {
             return Err(claim.refused("it is about a transaction that never ran"));
         }

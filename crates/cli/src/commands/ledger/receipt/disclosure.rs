@@ -15,7 +15,6 @@ use quorate_client::sealed::{DisclosureError, SealError};
 use quorate_client::{ErrorCode, public_key_to_text};
 use quorate_proof::sealed::VerifiedDisclosure;
 use quorate_proof::{ProofFile, ProofFileError};
-use quorate_types::effects::EffectKind;
 use serde_json::Value;
 use std::path::Path;
 
@@ -64,25 +63,9 @@ pub(super) fn advised(failure: Failure, error: &ProofFileError, is_of_this_ledge
     }
 }
 
-/// If `file` discloses a read, the revision of the value that it has returned.
-pub(super) fn read_revision(file: &ProofFile) -> Option<String> {
-    let ProofFile::Disclosure(disclosure) = file else { return None };
-    let effects = disclosure.receipt.transaction.transaction.effects(&disclosure.receipt.result);
-    match effects.into_iter().find(|effect| effect.operation == disclosure.operation)?.kind {
-        EffectKind::Read(found) => found.map(|found| revision(found.height, found.index)),
-        _ => None,
-    }
-}
-
-/// `read_at` comes from [`read_revision`].
-pub(super) fn print(
-    context: &Context,
-    signed: &Signed<'_>,
-    value: &[u8],
-    proven: &VerifiedDisclosure,
-    read_at: Option<String>,
-) {
-    let (trust, sent_by_author) = (signed.trust, !proven.is_read && proven.sender == proven.author);
+pub(super) fn print(context: &Context, signed: &Signed<'_>, value: &[u8], proven: &VerifiedDisclosure) {
+    let (trust, sent_by_author) = (signed.trust, proven.is_sent_by_author());
+    let read_at = proven.written_at.map(|(height, index)| revision(height, index));
     let names = KeyNames::in_genesis(trust, [proven.author, proven.sender]);
     let (name, block) = (&proven.name, &proven.receipt);
     let found = DISCLOSURE_VERIFY.of(&Disclosed {
