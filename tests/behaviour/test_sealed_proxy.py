@@ -128,6 +128,7 @@ def test_go_seals_python_opens_and_the_proxy_verifies_the_disclosure(proxy, othe
         opened = other.unseal(bytes.fromhex(stored), [reader.key], **{kind: name})
         assert (opened.value.decode(), qpk(opened.author)) == (MARKER, me)
     answer = proxy.post("open", {kind: name, "stored_hex": stored})
+    assert answer.pop("author_may_send", True)
     assert answer == {"value": MARKER, "author": me, "commitment": opened.commitment.hex()}
 
     disclosure = other.disclose(Receipt.from_json(outcome["receipt"]), [eve.key])
@@ -162,6 +163,16 @@ def test_the_proxy_opens_only_with_its_reader_keys_and_in_the_right_place(proxy,
 
     with serving(ledger, ledger.nodes[0]) as without:
         assert "--open FILE" in without.post("open", {"key": "deal", "stored_hex": stored}, 403)["fix"]
+
+
+def test_open_proves_whether_the_author_may_send(proxy, ledger, ann):
+    ledger.run("client", "add", "leaver", ledger.new_key("leaver"))
+    with ledger.client("leaver") as leaver:
+        request = {"key": "deal", "stored_hex": leaver.seal(b"40", key="deal", readers=[ann.public]).hex()}
+    until(lambda: proxy.post("open", request).get("author_may_send") is True)
+    ledger.run("client", "remove", "leaver")
+    assert not proxy.post("open", request).get("author_may_send")
+    until(lambda: proxy.post("open", request).get("author_may_send") is False)
 
 
 def test_the_largest_detached_value_opens_again(proxy, me):

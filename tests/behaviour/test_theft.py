@@ -3,10 +3,12 @@
 import json
 import os
 import subprocess
+import time
 from contextlib import contextmanager
 
 import pytest
 
+from gateway import Gateways, OutageError
 from ledger import PATIENCE_S, PROGRAM, running, until
 
 
@@ -82,14 +84,60 @@ def test_a_name_stands_alone_only_while_its_key_may_send(ledger, state):
         assert f"({state} " in event and told == state
 
     assert ledger.attempt("-q", *get).stderr.startswith(f"sealed by {state} ({state} ")
-    read, watch = f"topic read {state}", f"topic watch {state} --once --from-block {first}"
-    listed = document(ledger, f"{read} --consistency current --open own.reader")["entries"][0]
+    # A local read waits only briefly for the proof.
+    until(lambda: f"({state} " in run(ledger, f"topic read {state} --open own.reader"))
+    read, watch = f"topic read {state} --consistency current", f"topic watch {state} --once --from-block {first}"
+    listed = document(ledger, f"{read} --open own.reader")["entries"][0]
     for found in [listed, *(document(ledger, f"{line} --open own.reader") for line in (watch, f"kv get {state}"))]:
         assert found["sealed"]["author_state"] == state and found["sealed"]["author_warning"].startswith(state)
     for line in (read, watch):
         assert f"({state} " in run(ledger, f"{line} --open own.reader")
         raw = ledger.attempt(*f"-q {line} --open own.reader --raw".split())
         assert raw.stdout == "40" and f"({state} " in raw.stderr
+    if state == "replaced":
+        for verb, later in [("freeze", "frozen"), ("remove", "removed")]:
+            ledger.run("client", verb, state)
+            assert document(ledger, " ".join(get))["sealed"]["author_state"] == later
+
+
+def test_a_cursor_waits_for_the_standing_of_an_author(ledger):
+    register(ledger, "waited")
+    first = document(ledger, "topic append waits 40 --for client", "waited")["height"]
+    author, lost = bytes.fromhex(ledger.public("waited")), []
+
+    def lose(passing):
+        if passing.method == "ProveState" and author in passing.request:
+            lost.append(time.monotonic())
+            # Longer than the client's own retries.
+            if lost[-1] < lost[0] + 3:
+                raise OutageError
+
+    with Gateways(ledger, lose) as gateways:
+        via = f"-e {','.join(gateways.addresses)} --follow-members never"
+        watch = f"{via} topic watch waits --once --from-block {first} --cursor waits.cursor --open own.reader"
+        assert document(ledger, watch)["sealed"]["author_state"] == "active" and lost
+
+
+def test_a_cursor_with_a_key_that_its_client_has_never_published_goes_on(ledger):
+    register(ledger, "member")
+    for name in ("team", "personal"):
+        run(ledger, f"reader new --out {name}.reader")
+    place = f"readers/{document(ledger, 'reader publish team.reader')['client']}/key"
+    save_stored(ledger, place, "team.bytes")
+    run(ledger, "reader publish own.reader")
+    place = f"readers/{document(ledger, 'reader publish personal.reader', 'member')['client']}/key"
+    # What another client puts there is no publication.
+    run(ledger, f"kv put {place} --file team.bytes")
+    first = document(ledger, "topic append team other --for client")["height"]
+    run(ledger, "topic append team other --for client")
+    run(ledger, "topic append team ours --for @team.reader.pub")
+    watch = f"-q --key {ledger.key('member')} topic watch team --from-block {first} --cursor team.cursor --once --raw"
+    words = f"{watch} --open team.reader".split()
+    assert "is not valid" in ledger.attempt(*words).stderr
+    run(ledger, "reader publish personal.reader", "member")
+    done = ledger.attempt(*words)
+    assert done.returncode == 0 and "no --open names" in done.stderr
+    assert ledger.attempt(*words).stdout == "ours"
 
 
 def test_only_the_disclosure_of_its_own_write_shows_that_the_author_has_sent_a_value(ledger):

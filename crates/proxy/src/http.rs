@@ -42,6 +42,8 @@ const MAX_AGREEING: usize = 48;
 const MAX_VERIFYING: usize = 2;
 /// How many values are sealed at a time. Each may need a current read for each reader.
 const MAX_SEALING: usize = 8;
+/// How many authors of opened values are looked up at a time.
+const MAX_AUTHORS: usize = 128;
 const MAX_WATCHES: usize = 1_024;
 /// How many watches catch up at a time. A gateway has 256 subscriptions for all its clients.
 const MAX_BEHIND: usize = 64;
@@ -62,6 +64,7 @@ struct Shared {
     agreeing: Semaphore,
     verifying: Arc<Semaphore>,
     sealing: Semaphore,
+    authors: Semaphore,
     watches: Arc<Semaphore>,
     behind: Arc<Semaphore>,
 }
@@ -99,6 +102,7 @@ impl Service {
             agreeing: Semaphore::new(MAX_AGREEING),
             verifying: Arc::new(Semaphore::new(MAX_VERIFYING)),
             sealing: Semaphore::new(MAX_SEALING),
+            authors: Semaphore::new(MAX_AUTHORS),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
             behind: Arc::new(Semaphore::new(MAX_BEHIND)),
         }))

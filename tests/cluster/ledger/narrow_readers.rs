@@ -123,6 +123,7 @@ async fn a_taken_role_ends_writes_and_streams_even_after_a_rotation() {
     assert!(matches!(first.access().rotate(&new, true).await.unwrap(), Outcome::Committed(_)));
     let second = first.signing_as(new.clone(), Session::random());
     commit(&second, write(&second)).await;
+    assert!(second.access().clients_named("").await.unwrap().is_empty(), "an empty name matches nobody");
 
     // The streams from a far height are idle, so no block can end them.
     let api = LedgerClient::connect(format!("http://{}", ledger.net.api(0))).await.unwrap();

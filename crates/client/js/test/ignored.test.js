@@ -7,7 +7,10 @@ import { vectors } from "./support/samples.js";
 const key = await generateKey();
 const CAUTIOUS = [
   ...["readers", "reader", "sealFor", "for", "detached", "encrypt", "dryRun", "dry_run"].map((name) => ({ [name]: 1 })),
-  { readers: [] },
+  ...[[], undefined, null, ""].map((readers) => ({ readers })),
+  { to: key },
+  { to: publicKeyText(key.publicKey) },
+  publicKeyText(key.publicKey),
   { raeders: [publicKeyText(key.publicKey)] },
   [key.publicKey],
 ];
@@ -26,7 +29,7 @@ test("a write refuses to ignore a wish for secrecy or a dry run", async (t) => {
       () => op.append("t", "v", undefined, wish),
       () => op.delete("k", wish),
       () => op.acquire("lock", new Uint8Array(16), 1_000, "v", wish),
-      () => encodeOperations([{ ...op.put("k", "v"), ...(Array.isArray(wish) ? { to: wish } : wish) }]),
+      () => encodeOperations([{ ...op.put("k", "v"), ...(wish.length ? { to: wish } : wish) }]),
       () => ledger.contract("token", wish),
       () => ledger.withKey(key, wish),
     ]) {
@@ -51,8 +54,10 @@ test("anything else is ignored with one warning, and `map` needs none", (t) => {
   const keys = [key.publicKey, "b"];
   assert.deepEqual(keys.map(op.delete), [op.delete(key.publicKey), op.delete("b")]);
   assert.deepEqual(op.put("k", "v", undefined), op.put("k", "v"));
+  new Set([publicKeyText(key.publicKey)]).forEach(op.delete);
   assert.equal(warn.mock.callCount(), 0);
-  for (const surplus of [{ ttl: 500 }, { dryRun: false }]) {
+  new Map([["v", publicKeyText(key.publicKey)]]).forEach(op.append);
+  for (const surplus of [{ ttl: 500 }, { dryRun: false }, { dryRun: undefined }, { sealed: false }]) {
     assert.deepEqual(op.put("k", "v", surplus), op.put("k", "v"));
     op.append("t", "v", 500);
     grpc({ ca: "" });
@@ -61,8 +66,8 @@ test("anything else is ignored with one warning, and `map` needs none", (t) => {
   assert.deepEqual(
     warn.mock.calls.map((call) => call.arguments[0].replace("quorate-client: ", "")),
     [
-      'op.put ignores the option "ttl"',
       "op.append ignores all but its first 2 arguments",
+      'op.put ignores the option "ttl"',
       'grpc ignores the option "ca"',
       'grpcWeb ignores the option "stream"',
     ],

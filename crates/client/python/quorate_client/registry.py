@@ -101,7 +101,7 @@ class Registry(Reading):
         return _settings((await read_access(self, None, "", await self._known_height(), _settings))[0])
 
     async def clients(self, name: str = "") -> Listing[RegisteredClient]:
-        """Lists the clients' keys in sorted order. With `name`, lists only clients of that name.
+        """Lists the clients' keys in sorted order. Unless `name` is empty, lists only clients of that name.
 
         If this client has the addresses of a quorum of gateways, the list includes every change
         that was acknowledged before this call. The list comes from one gateway, without a proof

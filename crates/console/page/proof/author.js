@@ -9,6 +9,18 @@ import { shortKey } from "../ui/words.js";
 import { standing } from "./state.js";
 
 /**
+ * A freeze or a removal does not mark the keys that have ended, so it is taken from the client's newest key.
+ * @param {import("../sdk/index.js").Ledger} ledger @param {Uint8Array} key @param {AbortSignal} signal
+ */
+async function rightsOfAuthor(ledger, key, signal) {
+  const own = await ledger.rights(key, { signal });
+  if (!own.record || typeof own.record.endsMs !== "bigint") return own;
+  const first = await ledger.rights(own.record.first, { signal });
+  const newest = await ledger.rights(first.record?.newest ?? key, { signal });
+  return newest.record?.removed || newest.record?.frozen ? newest : own;
+}
+
+/**
  * Returns a view of an author's key, which gains its name and standing once a current read has proven them.
  * @param {import("../sdk/index.js").Ledger} ledger @param {AbortSignal} signal
  */
@@ -17,7 +29,7 @@ export function authorView(ledger, signal) {
   const tasks = new Map();
   /** @param {Uint8Array} key */
   return (key) => {
-    const task = tasks.get(hex(key)) ?? new Task(() => ledger.rights(key, { signal }));
+    const task = tasks.get(hex(key)) ?? new Task(() => rightsOfAuthor(ledger, key, signal));
     tasks.set(hex(key), task);
     const rights = task.value;
     const name = rights?.name;

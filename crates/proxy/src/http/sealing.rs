@@ -7,7 +7,7 @@ use super::problem::Problem;
 use axum::extract::State;
 use axum::http::StatusCode;
 use quorate_client::sealed::{MAX_READERS, Name, Opened, Opener, Reader, Recipient, SealError};
-use quorate_client::{Error, ErrorCode, LedgerId, public_key_from_text, public_key_to_text};
+use quorate_client::{Error, ErrorCode, LedgerId, PublicKey, public_key_from_text, public_key_to_text};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -18,6 +18,8 @@ const MAX_OPEN_BYTES: usize = 2 * super::body::MAX_BYTES + (1 << 20);
 const MAX_SEALED_ON: usize = 64;
 /// How long `seal` waits for its turn.
 const TURN_LIMIT: Duration = Duration::from_secs(5);
+/// How long `open` waits for the proof of an author's rights.
+const RIGHTS_LIMIT: Duration = Duration::from_secs(2);
 
 /// Give `key` or `topic`. The value opens under no other name.
 #[derive(Deserialize, ToSchema)]
@@ -129,13 +131,17 @@ pub(super) struct OpenedValue {
     #[serde(skip_serializing_if = "Option::is_none")]
     value_hex: Option<String>,
     /// The key that has sealed the value, at an unknown time. Any key can seal, also one that is revoked or was
-    /// never registered. So compare it with the keys that you accept now.
+    /// never registered. So compare it with the keys that you accept, and check `author_may_send`.
     author: String,
+    /// Whether the author's key may send transactions now, as a current read proves. Absent if the proxy cannot
+    /// prove that within 2 s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    author_may_send: Option<bool>,
     /// The same in all copies of this sealed value, so it shows a replay.
     commitment: String,
 }
 
-/// Opens a sealed value with the proxy's reader keys, without asking any node
+/// Opens a sealed value with the proxy's reader keys, and proves whether its author may still send
 #[utoipa::path(post, path = "/open", request_body = OpenRequest, responses(
     (status = 200, description = "The value and its author", body = OpenedValue),
     (status = 403, description = "The proxy has no reader key, or the request seems to come from a web page"),
@@ -151,28 +157,40 @@ pub(super) async fn open(
             .fix("start the proxy with --open FILE; everybody whom it admits can then open values"));
     }
     let turn = service.0.verifying.clone().acquire_owned().await;
+    let opening = service.clone();
     let done = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        opened(&service, body.parse()?)
+        opened(&opening, body.parse()?)
     });
-    done.await.map_err(|_| Problem::busy("it is stopping"))?.map(Json)
+    let Opened { value, author, commitment, .. } =
+        done.await.map_err(|_| Problem::busy("it is stopping"))??;
+    let (value, value_hex) = split(value);
+    let author_may_send = may_send(&service, author).await;
+    Ok(Json(OpenedValue {
+        value,
+        value_hex,
+        author: public_key_to_text(&author),
+        author_may_send,
+        commitment: hex::encode(commitment.0),
+    }))
 }
 
-fn opened(service: &Service, request: OpenRequest) -> Result<OpenedValue, Problem> {
+/// Does not wait for a turn, since each caller holds an opened value.
+async fn may_send(service: &Service, author: PublicKey) -> Option<bool> {
+    let _turn = service.0.authors.try_acquire().ok()?;
+    let access = service.0.client.access();
+    let rights = tokio::time::timeout(RIGHTS_LIMIT, access.rights(author)).await;
+    Some(rights.ok()?.ok()?.may_send())
+}
+
+fn opened(service: &Service, request: OpenRequest) -> Result<Opened, Problem> {
     let OpenRequest { key, key_hex, topic, topic_hex, stored, stored_hex, box_hex, sealed_on } = request;
     let name = name(join("key", key, key_hex)?, join("topic", topic, topic_hex)?)?;
     let stored = needed("stored", stored, stored_hex)?;
     let opener = Opener::new(service.0.client.trust().ledger(), &service.0.reader_keys);
     let opener = ledger_ids(&sealed_on)?.into_iter().fold(opener, Opener::sealed_on);
     let opener = join("box", None, box_hex)?.into_iter().fold(opener, Opener::with_box);
-    let Opened { value, author, commitment, .. } = opener.open(&stored, &name).map_err(not_opened)?;
-    let (value, value_hex) = split(value);
-    Ok(OpenedValue {
-        value,
-        value_hex,
-        author: public_key_to_text(&author),
-        commitment: hex::encode(commitment.0),
-    })
+    opener.open(&stored, &name).map_err(not_opened)
 }
 
 /// Reads the field `sealed_on`.

@@ -8,6 +8,6 @@ mod watch;
 
 pub(crate) use authors::Authors;
 pub(crate) use failures::does_not_open;
-pub(crate) use open::{Item, Open, Opening, SealedBy, SealedOn, Sealing, judge_authors};
+pub(crate) use open::{Item, Open, Opening, SealedBy, SealedOn, Sealing};
 pub(crate) use seal::{Seal, look_up};
 pub(crate) use watch::Checks;

@@ -4,7 +4,8 @@ import { InputError } from "../errors.js";
 import { isBytes, quoted, typeName } from "./bytes.js";
 import { Reader } from "./readers.js";
 
-const CAUTIOUS_NAME = /reader|recipient|seal|detach|crypt|secre|privat|confidential|^for$|dry|simulat/i;
+const SECRECY = /reader|recipient|seal|detach|crypt|secre|privat|confidential|^for$/i;
+const DRY_RUN = /dry|simulat/i;
 /** The calls that have warned. */
 const warned = new Set();
 
@@ -22,9 +23,16 @@ function unknownOptions(value, known) {
 
 /** Readers show a wish for secrecy under any name, also a misspelt one. @param {unknown} value */
 function namesReaders(value) {
-  const isKey = (/** @type {any} */ one) =>
-    typeof one === "string" ? /^qpk1/i.test(one) : isBytes(one) ? one.length === 32 : isBytes(one?.publicKey);
-  return value instanceof Reader || (Array.isArray(value) && value.some((one) => one instanceof Reader || isKey(one)));
+  const isReader = (/** @type {any} */ one) =>
+    typeof one === "string" ? /^qpk1/i.test(one) : one instanceof Reader || isBytes(one?.publicKey);
+  // Outside a list, 32 bytes are more likely a hash.
+  if (!Array.isArray(value)) return isReader(value);
+  return value.some((one) => isReader(one) || (isBytes(one) && one.length === 32));
+}
+
+/** `{ readers: undefined }` is a wish for secrecy whose setting is missing. @param {[string, unknown]} option */
+function isCautious([name, value]) {
+  return (SECRECY.test(name) && value !== false) || (DRY_RUN.test(name) && Boolean(value)) || namesReaders(value);
 }
 
 /** @param {string} owner @param {string} what */
@@ -48,7 +56,7 @@ export function warnOfIgnored(owner, options, known) {
  */
 export function checkIgnored(owner, options, known) {
   const unknown = unknownOptions(options, known);
-  const cautious = unknown.find(([name, value]) => (value && CAUTIOUS_NAME.test(name)) || namesReaders(value));
+  const cautious = unknown.find(isCautious);
   if (cautious) throw refusal(owner, `the option ${quoted(cautious[0])}`);
   if (unknown.length > 0) warnOfIgnored(owner, options, known);
 }
@@ -58,8 +66,8 @@ export function checkIgnored(owner, options, known) {
  * @param {string} owner @param {number} count @param {readonly unknown[]} surplus
  */
 export function checkSurplus(owner, count, surplus) {
-  // `keys.map(op.delete)` adds an index and the array.
-  if (count === 1 && typeof surplus[0] === "number") return;
+  // `keys.map(op.delete)` adds an index and the array, and `forEach` of a set or a map adds a key and the collection.
+  if (count === 1 && (typeof surplus[0] === "number" || ["Set", "Map"].includes(typeName(surplus[1])))) return;
   for (const argument of surplus) {
     if (namesReaders(argument)) throw refusal(owner, "readers");
     if (typeName(argument) === "Object") checkIgnored(owner, argument, []);

@@ -18,7 +18,7 @@ import { asRoleName } from "./roles.js";
  * @property {Uint8Array | null} [after] The `next` of the previous page.
  * @property {number} [limit]
  * @property {string} [name] Only the clients with this name, or the `holders` of this role, which come as `clients`. A page
- *   can then be empty although more follow.
+ *   can then be empty although more follow. An empty name matches all clients.
  */
 
 const LISTS = ["clients", "formerClients", "operators", "proposals", "holders"];

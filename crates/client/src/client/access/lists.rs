@@ -199,14 +199,18 @@ impl Access<'_> {
     /// # Errors
     /// If no gateway sends the list, nothing confirms it, or the client may not read the ledger.
     pub async fn clients(&self) -> Result<Vec<ClientKey>, ClientError> {
-        self.clients_named("").await
+        self.listing(Kind::Clients, "").await?.clients()
     }
 
-    /// The keys of the clients called `name`. Several clients can have the same name.
+    /// The keys of the clients called `name`. Several clients can have the same name. An empty `name`
+    /// matches none.
     ///
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn clients_named(&self, name: &str) -> Result<Vec<ClientKey>, ClientError> {
+        if name.is_empty() {
+            return Ok(Vec::new());
+        }
         self.listing(Kind::Clients, name).await?.clients()
     }
 

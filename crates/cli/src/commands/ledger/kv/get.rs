@@ -3,7 +3,7 @@
 use super::documents::{Got, KV_GET, Proof};
 use crate::checks::has_keys;
 use crate::commands::ledger::receipt::write_proof;
-use crate::commands::ledger::sealing::{Authors, Item, Open, Opening, does_not_open, judge_authors};
+use crate::commands::ledger::sealing::{Authors, Item, Open, Opening, does_not_open};
 use crate::context::Context;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
@@ -236,7 +236,7 @@ async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result<Fo
 async fn print(context: &Context, client: &Client, name: &[u8], found: Found, opening: &Opening) -> Result {
     let Found { stored: found, consistency, proof, block: (height, block_time) } = found;
     let mut item = opening.item(&Name::key(name), found.value);
-    judge_authors(&mut Authors::default(), client, proof.is_some().then_some(height), vec![&mut item]).await;
+    Authors::default().judge(client, proof.is_some().then_some(height), vec![&mut item]).await;
     let output = if item.is_doubtful() { context.output.loud() } else { context.output };
     match &item {
         Item::Unopened(why) => return Err(does_not_open(&format!("the value of {}", quoted(name)), *why)),

@@ -1,6 +1,6 @@
 //! `--open`: reads sealed values.
 
-use super::authors::{Authors, Standing};
+use super::authors::Standing;
 use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::output::Output;
@@ -9,9 +9,8 @@ use crate::values;
 use clap::Args;
 use quorate_api::json::Bytes;
 use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Opened, Opener, Reader, ReaderKey, SealError};
-use quorate_client::{Client, LedgerId, PublicKey, public_key_to_text};
+use quorate_client::{LedgerId, PublicKey, public_key_to_text};
 use serde::Serialize;
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use utoipa::ToSchema;
 
@@ -64,7 +63,7 @@ impl Open {
 pub(crate) struct Opening(pub(crate) Option<Opener>, Vec<Reader>);
 
 impl Opening {
-    /// The author of an opened item counts as unproven until [`judge_authors`] has seen it.
+    /// The author of an opened item counts as unproven until [`super::Authors`] has seen it.
     pub(crate) fn item(&self, name: &Name, stored: Vec<u8>) -> Item {
         match &self.0 {
             Some(opener) => opener
@@ -77,27 +76,6 @@ impl Opening {
     /// Whether `--open` has named the secret half of `reader`.
     pub(super) fn has(&self, reader: &Reader) -> bool {
         self.1.contains(reader)
-    }
-}
-
-/// Gives each opened item the standing of its author. `proven_at` is the block that proves the items, if one does.
-pub(crate) async fn judge_authors(
-    authors: &mut Authors,
-    client: &Client,
-    proven_at: Option<u64>,
-    items: Vec<&mut Item>,
-) {
-    let keys = BTreeSet::from_iter(items.iter().filter_map(|item| item.author()));
-    if keys.is_empty() {
-        return;
-    }
-    let known = authors.look_up(client, keys, proven_at).await;
-    for item in items {
-        if let Item::Opened(opened, standing) = item
-            && let Some(found) = known.get(&opened.author)
-        {
-            standing.clone_from(found);
-        }
     }
 }
 
@@ -116,7 +94,8 @@ pub(crate) struct Sealing {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SealedBy {
     author: String,
-    /// How the author's key stands now: a `state` of `client show`, or `unproven`.
+    /// How the author's key stands now: a `state` of `client show`, or `unproven`. An earlier key of a
+    /// removed or frozen client has that state too.
     author_state: &'static str,
     /// Present if the key may be in other hands, such as "removed in block 39". A seal has no time.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,7 @@
 //! `quorate topic read`: lists the entries of a topic, with or without a proof.
 
 use super::documents::{ReadEntry, ReadHead, TOPIC_READ};
-use crate::commands::ledger::sealing::{Authors, Item, Opening, judge_authors};
+use crate::commands::ledger::sealing::{Authors, Item, Opening};
 use crate::context::Context;
 use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
@@ -139,7 +139,7 @@ impl Read<'_> {
         let mut entries =
             Vec::from_iter(entries.iter().map(|one| (one, self.opening.item(&name, one.entry.clone()))));
         let items = entries.iter_mut().map(|(_, item)| item).collect();
-        judge_authors(&mut printed.sealers, &self.client, printed.proven_at, items).await;
+        printed.sealers.judge(&self.client, printed.proven_at, items).await;
         let Some(list) = &mut printed.list else {
             for (entry, item) in &entries {
                 item.warn_if_raw_hides(self.context.output, &format!("entry {}", entry.index));

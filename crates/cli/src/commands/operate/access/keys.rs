@@ -41,7 +41,7 @@ pub(super) async fn client(context: &Context, access: Access<'_>, text: &str) ->
     if let Ok(key) = public_key_from_text(text.trim()) {
         return Ok(key);
     }
-    // To a gateway, an empty name means all clients.
+    // To `former_clients`, an empty name means all clients.
     named("name of the client", text.as_bytes())?;
     let mut found = access.clients_named(text).await?;
     if found.is_empty() {
