@@ -86,7 +86,8 @@ def member(ledger, other):
 
 
 def in_parallel(attempt, cases):
-    with ThreadPoolExecutor(len(cases)) as pool:
+    # All mocks share one interpreter. On a busy machine, more clients would outlast the 2 s that a start allows.
+    with ThreadPoolExecutor(4) as pool:
         return dict(zip(cases, pool.map(attempt, cases), strict=True))
 
 
@@ -280,7 +281,6 @@ def test_one_forging_stale_or_silent_gateway_stops_no_call(call, ledger, member,
             return in_parallel(lambda words: call(ledger, *words, via=gateways.addresses).value, expected)
 
     try:
-        # One fault at a time: with 21 proxies starting at once, no mock answered within the 2 s that a start allows.
         found = [attempt(fault) for fault in (forge, be_stale, lambda _: ended.wait(10 * PATIENCE_S))]
     finally:
         ended.set()
