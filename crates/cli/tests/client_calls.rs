@@ -3,8 +3,8 @@
 use futures_util::future::{join_all, try_join_all};
 use quorate::DevLedger;
 use quorate_client::{
-    AccessChange, Change, Client, ClientError, Ed25519Signer, ErrorCode, Operation, Operations, RegistryMode,
-    Session, TransactionResult,
+    AccessChange, Change, Client, ClientError, Ed25519Signer, ErrorCode, Guarantee, Operation, Operations,
+    RegistryMode, Session, Topic, TopicLeaf, TransactionResult,
 };
 use std::time::{Duration, Instant};
 use support::timing::within;
@@ -55,6 +55,36 @@ async fn waiters_of_one_client_take_a_lock_in_turn_and_none_tries_in_vain() {
     }
 }
 
+/// The indexes of a proven read, and whether the topic's hash has proven them in place of receipts.
+async fn proven(topic: Topic<'_>, from: u64) -> Result<(Vec<u64>, bool), ClientError> {
+    let (mut pages, mut entries) = (topic.proven_pages(from, Guarantee::Current).await?, Vec::new());
+    while let Some(page) = pages.next().await? {
+        entries.extend(page);
+    }
+    let is_hashed = entries.iter().any(|found| found.unproven() == ["id", "height", "sender"]);
+    Ok((entries.iter().map(|found| found.index).collect(), is_hashed))
+}
+
+/// The topic `log` must have 1,200 entries.
+async fn a_small_read_does_not_hash_the_whole_topic(client: &Client) {
+    let topic = || client.topic("log").without_authors();
+    assert_eq!(proven(topic(), 1_199).await.unwrap(), (vec![1_199], false));
+    assert_eq!(proven(topic().limit(2), 0).await.unwrap(), (vec![0, 1], false));
+    assert_eq!(proven(topic().limit(300), 7).await.unwrap(), (Vec::from_iter(7..307), true));
+
+    let leaf = topic().proven_pages(u64::MAX, Guarantee::Current).await.unwrap().leaf();
+    assert_eq!(proven(topic().since(leaf), 0).await.unwrap(), (Vec::new(), false));
+    for entry in ["a", "b"] {
+        topic().append(entry).await.unwrap().committed().unwrap();
+    }
+    assert_eq!(proven(topic().since(leaf), 0).await.unwrap(), (vec![1_200, 1_201], true));
+    assert_eq!(proven(topic().since(leaf), 1_201).await.unwrap(), (vec![1_201], true));
+    let wrong = proven(topic().since(TopicLeaf { length: 1_199, ..leaf }), 0).await.unwrap_err();
+    assert!(wrong.to_string().contains("not one of this topic"), "{wrong}");
+    let ahead = proven(topic().since(TopicLeaf { length: 1_203, ..leaf }), 0).await.unwrap_err();
+    assert!(matches!(ahead, ClientError::TooOld(_)), "{ahead}");
+}
+
 /// A gateway returns at most 1,000 entries per answer. Checks that the client reads a longer list
 /// or topic completely, by combining several answers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -82,6 +112,7 @@ async fn lists_and_topics_are_whole() {
     let last: Vec<u64> = topic.read_from(1_198).await.unwrap().iter().map(|found| found.index).collect();
     assert_eq!(last, [1_198, 1_199]);
     assert!(client.topic("none").read().await.unwrap().is_empty());
+    a_small_read_does_not_hash_the_whole_topic(&client).await;
 
     assert_eq!(client.kv().value("k/0007").await.unwrap(), Some(key(7)));
     assert_eq!(client.kv().value("none").await.unwrap(), None);

@@ -8,7 +8,7 @@ use crate::read::{AgreedListing, Changes, Guarantee, KeyValue, Listing, ProvenEn
 use crate::submit::Outcome;
 use quorate_api::v1::question::What;
 use quorate_api::v1::read_local_request::KvScan;
-use quorate_types::{Operation, Operations, StateKey};
+use quorate_types::{Operation, Operations, StateKey, TopicLeaf};
 use std::time::Duration;
 
 impl Client {
@@ -19,7 +19,7 @@ impl Client {
 
     /// Returns a handle to the topic called `name`. The first append creates the topic.
     pub fn topic(&self, name: impl Into<Vec<u8>>) -> Topic<'_> {
-        Topic { client: self, name: name.into(), authors: true }
+        Topic { client: self, name: name.into(), authors: true, since: TopicLeaf::EMPTY, limit: u64::MAX }
     }
 }
 
@@ -207,19 +207,38 @@ pub struct Topic<'c> {
     client: &'c Client,
     name: Vec<u8>,
     authors: bool,
+    since: TopicLeaf,
+    limit: u64,
 }
 
 impl Topic<'_> {
-    /// Makes reads leave `id`, `height` and `sender` [unproven](TopicEntry::unproven). They then need
+    /// Lets reads leave `id`, `height` and `sender` [unproven](TopicEntry::unproven). They then need
     /// no receipts, which is much quicker if each entry has a transaction of its own. The topic's hash
-    /// proves the entries instead, for which the client first downloads all of them.
+    /// proves the entries instead, for which the client first downloads all of them. So a read that
+    /// must prove less than a quarter of the topic still uses receipts.
     #[must_use]
     pub fn without_authors(self) -> Self {
         Self { authors: false, ..self }
     }
 
-    fn wanted(&self, from: u64, hashes: bool) -> Wanted {
-        Wanted { topic: self.name.clone(), from, authors: self.authors, hashes }
+    /// Makes reads leave out the entries that the topic had at `leaf`, which is from
+    /// [`ProvenEntries::leaf`]. The topic's hash then needs only the later ones. So a key that may not read
+    /// receipts can follow a long or pruned topic. A wrong leaf makes such a read fail, and proves nothing.
+    #[must_use]
+    pub fn since(self, leaf: TopicLeaf) -> Self {
+        Self { since: leaf, ..self }
+    }
+
+    /// Makes each read end after this many entries.
+    #[must_use]
+    pub fn limit(self, entries: u64) -> Self {
+        Self { limit: entries, ..self }
+    }
+
+    fn wanted(&self, index: u64, hashes: bool) -> Wanted {
+        let from = index.max(self.since.length);
+        let end = from.saturating_add(self.limit);
+        Wanted { topic: self.name.clone(), since: self.since, from, end, authors: self.authors, hashes }
     }
 
     /// Appends an entry.
@@ -258,18 +277,18 @@ impl Topic<'_> {
         TopicHistory::new(self.client.clone(), self.name.clone())
     }
 
-    /// Reads the entries starting at `index`. Unless `index` is 0, an entry without a proven author
+    /// Reads the entries starting at `index`. If that skips entries, then one without a proven author
     /// is wholly a gateway's word: see [`TopicEntry::unproven`].
     ///
     /// # Errors
     /// Fails in the same cases as [`Topic::read`].
     pub async fn read_from(&self, index: u64) -> Result<Vec<TopicEntry>, ClientError> {
-        self.client.topic_entries(self.wanted(index, index == 0)).await
+        self.client.topic_entries(self.wanted(index, index <= self.since.length)).await
     }
 
     /// Reads the entries starting at `index`, proves them, and needs memory for only one page. If an
     /// author [cannot be proven](TopicEntry::unproven), the client downloads the whole topic once, to prove
-    /// the entry by its hash. `guarantee` says how new the topic must be.
+    /// the entry by its hash; [`Topic::since`] shortens that. `guarantee` says how new the topic must be.
     ///
     /// # Errors
     /// Fails in the same cases as [`Topic::read`]. [`Guarantee::Proven`] needs no quorum.

@@ -4,7 +4,7 @@ use crate::tools::commands::check;
 use serde_json::{Value, json};
 use std::io::Read;
 use std::process::Stdio;
-use support::harness::{Net, Place, until};
+use support::harness::{Net, Place, until, words};
 
 fn submit(net: &Net<'_>, operations: impl IntoIterator<Item = Value>) {
     let operations = json!({ "operations": Vec::from_iter(operations) });
@@ -52,6 +52,20 @@ fn a_list_is_one_moment_or_says_that_it_is_not() {
     let (local, proven) = (net.json(&read), net.json(&[&read[..], &["--consistency", "current"]].concat()));
     assert_eq!((&proven["entries"], &proven["next"]), (&local["entries"], &json!(1_001)));
     assert_eq!((&proven["entries"][2]["index"], &proven["consistency"]), (&json!(1_000), &json!("current")));
+    assert!(proven["leaf"].is_null(), "a list that ends early has no leaf");
+    let quick =
+        |rest: &str| net.json(&words(&format!("topic read log --consistency current --no-authors {rest}")));
+    let last = quick("--from-index 1001");
+    assert!(last["entries"][0]["index"] == 1_001 && last["entries"][0]["unproven"].is_null(), "{last}");
+    submit(&net, [append("log".to_owned())]);
+    let since = format!("--since {}", last["leaf"].as_str().unwrap());
+    let later = quick(&since);
+    check(&place, &later);
+    assert!(later["entries"][0]["index"] == 1_002 && later["entries"][0]["unproven"].is_array(), "{later}");
+    for (wrong, why) in [(&since[..], "needs a proven list"), ("--since 1002", "80 hex digits")] {
+        let refused = net.run(&words(&format!("topic read log {wrong}")));
+        assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains(why));
+    }
     assert_eq!(net.json(&["client", "list"])["snapshot"], true);
 
     // A node that restarts forgets the state that it held.

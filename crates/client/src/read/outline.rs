@@ -3,6 +3,9 @@
 //! The certified state has one hash over all entries, so no entry is proven until the last one has
 //! been read. The client therefore reads the topic twice. The first time, it keeps only the hash
 //! after each page. The second time, these hashes prove the pages one by one.
+//!
+//! The first pass may begin at any earlier leaf of the topic. That leaf needs no trust: only the true
+//! one, with the true entries, leads to the certified hash.
 
 use super::lists::is_full;
 use super::sources::{Lack, Progress, forged, from_any};
@@ -13,6 +16,8 @@ use quorate_crypto::sha256;
 use quorate_types::TopicLeaf;
 
 const MISMATCH: &str = "its entries do not match the certified state";
+const MISMATCH_SINCE: &str =
+    "its entries do not match the certified state, or the earlier leaf is not one of this topic";
 
 /// The proven hashes between the pages of a topic.
 #[derive(Debug)]
@@ -31,20 +36,26 @@ struct Page {
 }
 
 impl Outline {
-    /// Reads all entries up to the proven `leaf`.
-    pub(super) async fn read(pool: &Pool, topic: &[u8], leaf: TopicLeaf) -> Result<Self, ClientError> {
+    /// Reads all entries between the leaf `since` and the proven `leaf`.
+    pub(super) async fn read(
+        pool: &Pool,
+        topic: &[u8],
+        since: TopicLeaf,
+        leaf: TopicLeaf,
+    ) -> Result<Self, ClientError> {
         let (gateways, progress) = (pool.gateways(), Progress::default());
-        let read = |gateway| Self::read_at(gateway, topic, leaf, &progress);
+        let read = |gateway| Self::read_at(gateway, topic, since, leaf, &progress);
         from_any(pool, pool.in_order(&gateways), &progress, read).await.map_err(Lack::into_error)
     }
 
     async fn read_at(
         gateway: &Gateway,
         topic: &[u8],
+        since: TopicLeaf,
         leaf: TopicLeaf,
         progress: &Progress,
     ) -> Result<Self, Lack> {
-        let (mut pages, mut before) = (Vec::new(), TopicLeaf::EMPTY);
+        let (mut pages, mut before) = (Vec::new(), since);
         while before.length < leaf.length {
             let (mut page, mut count) = (Page { before, after: before, bytes: 0 }, 0);
             while page.after.length < leaf.length && !is_full(count, page.bytes) {
@@ -57,7 +68,8 @@ impl Outline {
             before = page.after;
         }
         if before != leaf {
-            return Err(forged(gateway, MISMATCH).into());
+            let why = if since == TopicLeaf::EMPTY { MISMATCH } else { MISMATCH_SINCE };
+            return Err(forged(gateway, why).into());
         }
         Ok(Self { pages, source: gateway.url.clone() })
     }

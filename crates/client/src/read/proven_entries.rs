@@ -11,15 +11,23 @@ use futures_util::future::BoxFuture;
 use quorate_types::{StateKey, TopicLeaf};
 use std::sync::Arc;
 
+/// The running hash is cheaper for each entry than a receipt, but it needs unwanted entries too. A read
+/// prefers it only if it needs at most this many times the wanted ones.
+const HASHED_PER_WANTED: u64 = 4;
+
 /// Which entries a caller wants, and what must be proven of them.
 #[derive(Debug)]
 pub(crate) struct Wanted {
     pub(crate) topic: Vec<u8>,
-    /// The index of the next entry.
+    /// The leaf at which the running hash begins.
+    pub(crate) since: TopicLeaf,
+    /// The index of the next entry: at least the length of `since`.
     pub(crate) from: u64,
+    /// The index after the last wanted entry.
+    pub(crate) end: u64,
     /// Whether to prove authors, where that is possible.
     pub(crate) authors: bool,
-    /// Whether to prove the other entries by the running hash, which needs the whole topic.
+    /// Whether to prove the other entries by the running hash, which needs all entries after `since`.
     pub(crate) hashes: bool,
 }
 
@@ -41,14 +49,26 @@ pub struct ProvenEntries {
 
 impl ProvenEntries {
     /// Reads the topic's length in a state at `height` or later, and the first page.
-    pub(crate) async fn new(pool: Arc<Pool>, wanted: Wanted, height: u64) -> Result<Self, ClientError> {
+    pub(crate) async fn new(pool: Arc<Pool>, mut wanted: Wanted, height: u64) -> Result<Self, ClientError> {
         let key = StateKey::Topic(&wanted.topic).to_bytes();
         let read = read_keys(&pool, vec![key], Freshness { height, max_age: None }).await?;
+        let height = read.state.header.height.get();
+        let leaf = read.leaf(0).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).unwrap_or(TopicLeaf::EMPTY);
+        let Some(hashed) = leaf.length.checked_sub(wanted.since.length) else {
+            return Err(ClientError::TooOld(format!(
+                "the topic has {} entries as of block {height}, but the earlier leaf counts {}",
+                leaf.length, wanted.since.length
+            )));
+        };
+        wanted.end = wanted.end.min(leaf.length);
+        let are_few = wanted.end.saturating_sub(wanted.from).saturating_mul(HASHED_PER_WANTED) < hashed;
+        let by_receipts = wanted.authors || (wanted.hashes && are_few);
+        let has_skipped = wanted.from > wanted.since.length;
         let mut entries = Self {
-            height: read.state.header.height.get(),
-            leaf: read.leaf(0).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).unwrap_or(TopicLeaf::EMPTY),
+            height,
+            leaf,
             authors: Authors::new(pool.clone(), wanted.topic.clone()),
-            authors_from: if wanted.authors { 0 } else { u64::MAX },
+            authors_from: if by_receipts { 0 } else { u64::MAX },
             outline: None,
             first: None,
             pool,
@@ -56,7 +76,7 @@ impl ProvenEntries {
         };
         entries.first = match entries.next().await {
             // The running hash needs the pruned entries too, but receipts do not.
-            Err(error) if error.is_pruned() && !entries.wanted.authors && entries.wanted.from > 0 => {
+            Err(error) if error.is_pruned() && !by_receipts && has_skipped => {
                 entries.authors_from = 0;
                 entries.next().await?
             }
@@ -75,12 +95,18 @@ impl ProvenEntries {
         self.leaf.length
     }
 
+    /// The topic's length and hash after that block. Once you have read to the end, a later read can
+    /// go on from there with [`crate::Topic::since`].
+    pub fn leaf(&self) -> TopicLeaf {
+        self.leaf
+    }
+
     /// Reads the next entries; `None` after the last. It is safe to retry after an error.
     ///
     /// # Errors
     /// If no gateway sends the right entries.
     pub async fn next(&mut self) -> Result<Option<Vec<TopicEntry>>, ClientError> {
-        if self.first.is_some() || self.wanted.from >= self.leaf.length {
+        if self.first.is_some() || self.wanted.from >= self.wanted.end {
             return Ok(self.first.take());
         }
         let page = self.page().await?;
@@ -92,13 +118,13 @@ impl ProvenEntries {
         Box::pin(async move {
             let (pool, topic, from) = (&*self.pool, &self.wanted.topic[..], self.wanted.from);
             if from >= self.authors_from {
-                match self.authors.step(from..self.leaf.length).await {
+                match self.authors.step(from..self.wanted.end).await {
                     Ok(found) => return Ok(found.into_iter().map(|one| one.entry).collect()),
                     Err(Lack::NoProof { until, .. }) => self.authors_from = until,
                     Err(Lack::Failed(error)) => return Err(error),
                 }
             }
-            let end = self.authors_from.min(self.leaf.length);
+            let end = self.authors_from.min(self.wanted.end);
             if !self.wanted.hashes {
                 let (gateways, progress) = (pool.gateways(), Progress::default());
                 let read = |gateway| async move { Ok(listed(gateway, topic, from..end).await?) };
@@ -108,7 +134,7 @@ impl ProvenEntries {
             }
             let outline = match &mut self.outline {
                 Some(outline) => outline,
-                none => none.insert(Outline::read(pool, topic, self.leaf).await?),
+                none => none.insert(Outline::read(pool, topic, self.wanted.since, self.leaf).await?),
             };
             let mut entries = outline.page(pool, topic, from).await?;
             entries.retain(|entry| (from..end).contains(&entry.index));

@@ -33,7 +33,7 @@ impl TopicEntry {
     /// The fields that are only a gateway's word. These are `id`, `height` and `sender` if the key
     /// may not read the entry's receipt, if the entry is older than a reopening, or after
     /// [`crate::Topic::without_authors`]. In these cases, [`crate::Topic::read_from`] adds `entry`,
-    /// unless it begins at index 0.
+    /// unless it begins at index 0, or at the leaf of [`crate::Topic::since`].
     pub fn unproven(&self) -> &'static [&'static str] {
         self.unproven
     }

@@ -10,7 +10,7 @@ use crate::commands::ledger::bulk::{self, Lines};
 use crate::commands::ledger::history::{self, History, Range};
 use crate::commands::ledger::sealing::{Open, Seal};
 use crate::context::Context;
-use crate::failure::Result;
+use crate::failure::{Failure, Result};
 use crate::outcome::{Fence, Write, line};
 use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, next_after};
 use crate::schema::{Schema, Written};
@@ -21,7 +21,9 @@ use quorate_api::json::Bytes;
 use quorate_client::sealed::Name;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage};
-use quorate_client::{ClientError, ErrorCode, Guarantee, LocalRead, Operation, OperationOutput, Pager, v1};
+use quorate_client::{
+    ClientError, ErrorCode, Guarantee, LocalRead, Operation, OperationOutput, Pager, TopicLeaf, v1,
+};
 use read::Read;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -68,8 +70,12 @@ pub(crate) enum Topic {
         /// began. A quorum of replicas must answer.
         #[arg(long, value_parser = ["local", "proven", "current"], default_value = "local")]
         consistency: String,
-        /// Do not prove the entries' authors, blocks and transactions. This is much quicker if each
-        /// entry has a transaction of its own
+        /// List only the entries after an earlier proven list, which has printed this leaf. A proof
+        /// without receipts then needs no older entries
+        #[arg(long, value_name = "LEAF", value_parser = read::leaf_from_text)]
+        since: Option<TopicLeaf>,
+        /// Do not insist on proofs of the entries' authors, blocks and transactions. This is much
+        /// quicker for a whole topic in which each entry has a transaction of its own
         #[arg(long)]
         no_authors: bool,
         /// List at most this many entries; without this option, all are listed
@@ -145,7 +151,12 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             });
             Ok(())
         }
-        Topic::Read { topic, from, consistency, no_authors, limit, open, raw } => {
+        Topic::Read { topic, from, consistency, since, no_authors, limit, open, raw } => {
+            if since.is_some() && consistency == "local" {
+                return Err(Failure::input("--since needs a proven list", "a local list has no leaf")
+                    .fix("add --consistency current, or use --from-index"));
+            }
+            let since = since.unwrap_or(TopicLeaf::EMPTY);
             let client = context.client(None).await?;
             has_keys(&client).await?;
             let read = Read {
@@ -153,7 +164,8 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
                 opening: open.read(client.trust().ledger())?,
                 client,
                 topic: topic.into_vec(),
-                from,
+                since,
+                from: from.max(since.length),
                 limit,
                 raw,
                 authors: !(raw || no_authors),

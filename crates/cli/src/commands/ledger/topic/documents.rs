@@ -22,6 +22,11 @@ pub(super) const TOPIC_LIST: ListDocument<Source, ListedTopic, Tail> =
 #[derive(Serialize, ToSchema)]
 pub(super) struct ReadHead {
     pub(super) topic: Bytes,
+    /// To list only later entries, pass this to `--since`. Present if the list is proven, and goes to the
+    /// end of the topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) leaf: Option<String>,
     #[serde(flatten)]
     pub(super) source: Source,
 }

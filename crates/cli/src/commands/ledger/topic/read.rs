@@ -12,7 +12,9 @@ use crate::schema::Unproven;
 use quorate_api::json::Bytes;
 use quorate_client::sealed::Name;
 use quorate_client::v1::read_local_request::{Query, TopicRead};
-use quorate_client::{Client, ClientError, ErrorCode, Guarantee, ListHeights, Pager, PublicKey, v1};
+use quorate_client::{
+    Client, ClientError, ErrorCode, Guarantee, ListHeights, Pager, PublicKey, TopicLeaf, v1,
+};
 use serde_json::Value;
 
 static COLUMNS: [&str; 4] = ["INDEX", "BLOCK", "ENTRY", "BY"];
@@ -26,6 +28,7 @@ pub(super) struct Read<'c> {
     pub(super) client: Client,
     pub(super) opening: Opening,
     pub(super) topic: Vec<u8>,
+    pub(super) since: TopicLeaf,
     pub(super) from: u64,
     pub(super) limit: Option<u32>,
     pub(super) raw: bool,
@@ -57,7 +60,7 @@ impl Read<'_> {
         let pager = self.client.pager().await;
         let mut pages =
             Pages::begin(pager, self.limit, page, ask, |answer| &mut answer.topic_entries).await?;
-        let mut printed = self.begin(source(self.context, &pages.endpoint, &pages.pager), None);
+        let mut printed = self.begin(source(self.context, &pages.endpoint, &pages.pager), None, None);
         while let Some(entries) = pages.next().await? {
             self.print(&mut printed, &entries, false).await;
         }
@@ -66,25 +69,25 @@ impl Read<'_> {
     }
 
     pub(super) async fn proven(&self, guarantee: Guarantee) -> Result {
-        let topic = self.client.topic(&self.topic[..]);
+        let limit = self.limit.map_or(u64::MAX, u64::from);
+        let topic = self.client.topic(&self.topic[..]).since(self.since).limit(limit);
         let topic = if self.authors { topic } else { topic.without_authors() };
         let pages = topic.proven_pages(self.from, guarantee).await;
-        let mut pages = pages.map_err(|error| self.incomplete(error))?;
+        let mut pages = pages.map_err(|error| self.unproven(error))?;
         let (height, is_current) = (pages.height(), guarantee == Guarantee::Current);
         self.context.output.note(format!("proven: the topic as of block {height}"));
-        let mut must_warn = !self.raw;
         let consistency = if is_current { "current" } else { "proven" };
-        let mut printed =
-            self.begin(Source { height, consistency, current: is_current, unproven: None }, Some(height));
-        let end = self.limit.map_or(u64::MAX, |limit| self.from.saturating_add(limit.into()));
-        while printed.next < end
-            && let Some(entries) = pages.next().await.map_err(|error| self.incomplete(error))?
-        {
+        let more = self.from.saturating_add(limit) < pages.topic_length();
+        // After a list that ends early, this leaf would skip entries.
+        let leaf = (!more).then(|| hex::encode(pages.leaf().to_bytes()));
+        let source = Source { height, consistency, current: is_current, unproven: None };
+        let (mut printed, mut has_hashed) = (self.begin(source, Some(height), leaf.clone()), false);
+        while let Some(entries) = pages.next().await.map_err(|error| self.unproven(error))? {
             let lacks_authors = entries.iter().any(|entry| !entry.unproven().is_empty());
-            if lacks_authors && std::mem::take(&mut must_warn) {
+            if lacks_authors && !std::mem::replace(&mut has_hashed, true) && !self.raw {
                 self.warn_of_authors(printed.next);
             }
-            let entries = entries.into_iter().filter(|entry| entry.index < end).map(|entry| v1::TopicEntry {
+            let entries = entries.into_iter().map(|entry| v1::TopicEntry {
                 index: entry.index,
                 entry: entry.entry,
                 txid: entry.id.0.to_vec(),
@@ -95,8 +98,10 @@ impl Read<'_> {
         }
         // An empty table still has its headings.
         self.print(&mut printed, &[], false).await;
-        let more = printed.next < pages.topic_length();
         self.end(printed, ListHeights::at(height), more);
+        if let Some(leaf) = leaf.filter(|_| has_hashed) {
+            self.context.output.note(format!("to prove later entries without these, add: --since {leaf}"));
+        }
         Ok(())
     }
 
@@ -111,6 +116,16 @@ impl Read<'_> {
         ));
     }
 
+    fn unproven(&self, error: ClientError) -> Failure {
+        if !error.is_pruned() {
+            return self.incomplete(error);
+        }
+        self.incomplete(error).fix(
+            "a key that may not read receipts needs all earlier entries too, unless it adds --since LEAF: \
+             see docs/concepts/reads-and-proofs.md#topics",
+        )
+    }
+
     fn incomplete(&self, error: ClientError) -> Failure {
         match error {
             ClientError::NotFound(why) if error.is_pruned() => Failure::new(ErrorCode::Pruned)
@@ -123,9 +138,9 @@ impl Read<'_> {
         }
     }
 
-    fn begin(&self, source: Source, proven_at: Option<u64>) -> Printed {
+    fn begin(&self, source: Source, proven_at: Option<u64>, leaf: Option<String>) -> Printed {
         let output = self.context.output;
-        let head = ReadHead { topic: Bytes::of(&self.topic), source };
+        let head = ReadHead { topic: Bytes::of(&self.topic), leaf, source };
         let names = output.shows_names().then(KeyNames::default);
         let columns = if self.opening.0.is_some() { &OPENED_COLUMNS[..] } else { &COLUMNS };
         let columns = &columns[..columns.len() - usize::from(names.is_none())];
@@ -174,6 +189,12 @@ impl Read<'_> {
             self.context.output.note(format!("the topic {topic} has no entries from index {next} on"));
         }
     }
+}
+
+/// Parses the value of `--since`.
+pub(super) fn leaf_from_text(text: &str) -> Result<TopicLeaf, String> {
+    let leaf = hex::decode(text).ok().and_then(|bytes| TopicLeaf::from_bytes(&bytes).ok());
+    leaf.ok_or_else(|| "give the 80 hex digits of `leaf` in the JSON of an earlier proven list".to_owned())
 }
 
 /// The author of an entry. `None` if the node runs an older version of Quorate, which does not
