@@ -68,6 +68,10 @@ pub struct PastWrite {
     pub id: TransactionId,
     /// The zero-based position of the entry in the topic; `None` for keys.
     pub entry: Option<u64>,
+    /// Whether the key was absent before this transaction. Any older writes belong to a key of the same
+    /// name that was deleted or has expired. Stop here unless you need those: the search for them may read
+    /// back to block 1. False for an expiry, and for topics.
+    pub created: bool,
 }
 
 impl Client {

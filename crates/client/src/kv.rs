@@ -118,7 +118,8 @@ impl Kv<'_> {
     /// ```
     ///
     /// The client reads all blocks between two writes. Finding a write that is a million blocks old
-    /// therefore downloads a million blocks.
+    /// therefore downloads a million blocks. The search goes on past the write that has
+    /// [created](crate::PastWrite::created) the key.
     pub fn history(&self, key: impl Into<Vec<u8>>) -> KeyHistory {
         KeyHistory::new(self.client.clone(), key.into())
     }

@@ -22,6 +22,8 @@ pub struct Effect {
     /// Whether the ledger has changed by it. False for a read, for the deletion of an absent key, and for whatever a
     /// later operation of the transaction has overridden.
     pub stands: bool,
+    /// For a write or an expiry: whether the key existed just before the operation. False for other kinds.
+    pub existed: bool,
 }
 
 /// The kinds of [`Effect`].
@@ -77,7 +79,7 @@ impl Effect {
             }
             _ => return None,
         };
-        Some(Self { operation: index, name, kind, stands })
+        Some(Self { operation: index, name, kind, stands, existed })
     }
 
     /// Whether the operation sets or deletes its key.

@@ -2,7 +2,7 @@
 //! and topics, and the access log.
 
 use serde_json::{Value, json};
-use support::harness::{Net, Place, until};
+use support::harness::{Net, Place, until, words};
 
 /// The lines of a replica's access log.
 fn access_log(net: &Net<'_>, node: usize) -> Vec<Value> {
@@ -64,6 +64,24 @@ fn keys_have_histories(net: &Net<'_>) {
         }
         assert_eq!(writes.iter().collect::<Vec<_>>(), each(&all, "how"), "pages of {limit}");
     }
+}
+
+/// The key `price` must have six writes, of which the last has deleted it.
+fn a_new_key_has_a_short_history(net: &Net<'_>) {
+    let height = || net.json(&["block", "show"])["height"].as_u64().unwrap();
+    let far = height() + 300;
+    until("the old writes are far away", || {
+        net.succeed(&words("tx bench -c 1 -d 1s --warmup 0s"));
+        height() >= far
+    });
+    let created = net.json(&["kv", "put", "price", "5"])["height"].as_u64().unwrap();
+    net.json(&["kv", "put", "price", "6"]);
+    let new = net.json(&["history", "price"]);
+    assert_eq!(each(&new, "value"), ["6", "5"]);
+    assert_eq!(new["complete_from"], created + 1);
+    let old = net.json(&["history", "price", "--before", new["next"].as_str().unwrap()]);
+    let all = net.json(&["history", "price", "--down-to", "1"]);
+    assert_eq!((each(&old, "how").len(), each(&all, "how").len(), &all["next"]), (6, 8, &json!(null)));
 }
 
 fn topics_have_histories(net: &Net<'_>) {
@@ -128,4 +146,5 @@ fn a_private_ledger_tells_who_did_what() {
     assert!(has("read", "name", json!("client")));
     until("the access log has the refused reader", || has("refused-token", "call", json!("ReadLocal")));
     until("the access log has the refused sender", || has("refused-sender", "why", json!("not registered")));
+    a_new_key_has_a_short_history(&net);
 }

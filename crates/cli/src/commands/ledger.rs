@@ -48,9 +48,10 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  quorate history price\n  quorate history price --before 17.3 \
                             --receipts proofs\n  quorate history --topic audit\n\nThe ledger indexes every \
                             topic entry, but only the last write of each key. To find an earlier write of \
-                            a key, this command must fetch and check all blocks back to that write. If \
-                            that takes too long, limit the search with --down-to, or ask the SQL copy, which \
-                            has an index:\n  quorate sql query \"select height, pos, value from history \
+                            a key, this command must fetch and check all blocks back to that write. It \
+                            stops 256 blocks below the write that has created the key; --down-to 1 also \
+                            finds all earlier keys of that name. If you keep an SQL copy, ask its \
+                            index:\n  quorate sql query \"select height, pos, value from history \
                             where app = 'kv' and key = 'price' order by seq desc\"")]
     History(History),
     /// Ask questions in SQL of a verified copy, in SQLite or PostgreSQL

@@ -30,6 +30,7 @@ test("a history has every kind of write, newest first", async () => {
   const history = direct.history("kinds");
   const writes = await take(history);
   assert.deepEqual(shown(writes), ["put d", "expire null", "put c", "delete null", "cas b", "putIfAbsent a"]);
+  assert.deepEqual(shown(writes.filter((write) => write.created)), ["put d", "put c", "putIfAbsent a"]);
   assert.deepEqual([history.ended, history.completeFrom], ["complete", 1n]);
   const { height, txid, sender } = writes.at(-1);
   assert.deepEqual([height, txid, sender], [first.height, first.txid, world.net.key.publicKey]);

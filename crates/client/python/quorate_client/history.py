@@ -44,6 +44,8 @@ class PastWrite:
     - `sender`: the public key that signed the transaction.
     - `index`: the position of the transaction in its block.
     - `place`: for an `append`, the index of the new entry in its topic.
+    - `created`: whether the key was absent before this transaction. Any older writes belong to a key of the same name
+      that was deleted or has expired. Stop here unless you need those: the search for them may read back to block 1.
 
     When a key expires, the ledger removes it without a transaction. For such a write, `index` is
     `None`, and `sender` and `txid` refer to the transaction that set the expiry time.
@@ -57,6 +59,7 @@ class PastWrite:
     sender: bytes
     txid: bytes
     place: int | None = None
+    created: bool = False
 
 
 @dataclass(frozen=True)
@@ -64,7 +67,7 @@ class Step:
     """The net effect of one transaction on a key.
 
     `write` is the transaction's last write to the key. `lasts_ms` is the time-to-live, if the
-    transaction set one after that write.
+    transaction set one after that write. `created` says that the key was absent before the transaction.
     """
 
     index: int
@@ -72,6 +75,7 @@ class Step:
     sender: bytes
     write: tuple[str, bytes | None] | None = None
     lasts_ms: int | None = None
+    created: bool = False
 
 
 def steps(block: Block, key: bytes) -> list[Step]:
@@ -80,7 +84,8 @@ def steps(block: Block, key: bytes) -> list[Step]:
     for index, txid, operation, output in block.committed():
         if getattr(operation, "key", None) != key:
             continue
-        step = found.get(index, Step(index, txid, block.transactions[index][1].transaction.sender))
+        sender = block.transactions[index][1].transaction.sender
+        step = found.get(index, Step(index, txid, sender, created=output == Done(False)))
         if isinstance(operation, (Put, PutIfAbsent, Cas)):
             found[index] = replace(step, write=(_KINDS[type(operation)], operation.value), lasts_ms=None)
         elif isinstance(operation, Delete) and output == Done(True):
@@ -119,7 +124,7 @@ class Walk:
                     found.append(PastWrite("expire", None, expired[-1][0], None, expired[-1][1], step.sender, step.txid))
             if step.write is not None:
                 how, value = step.write
-                found.append(PastWrite(how, value, height, step.index, time_ms, step.sender, step.txid))
+                found.append(PastWrite(how, value, height, step.index, time_ms, step.sender, step.txid, created=step.created))
                 self._times, self._is_decided = [(height, time_ms)], False
         return found
 

@@ -49,6 +49,7 @@ def test_who_wrote_what(net: Net) -> None:
         every = list(ledger.history("priced"))
         assert [one.how for one in every] == ["delete", "put", "expire", "cas", "put"]
         assert [one.value for one in every] == [None, b"3", None, b"2", b"1"]
+        assert [one.created for one in every] == [False, True, False, False, True]
         assert ledger.names([every[0].sender, bytes(32)]) == {every[0].sender: "client"}
         for position, one in enumerate(every):
             assert list(ledger.history("priced", before=(one.height, one.index))) == every[position + 1 :]

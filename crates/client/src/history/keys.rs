@@ -85,6 +85,15 @@ impl KeyHistory {
     /// # Errors
     /// If no gateway can be reached.
     pub async fn next(&mut self) -> Result<Option<PastWrite>, ClientError> {
+        self.next_down_to(1).await
+    }
+
+    /// Like [`KeyHistory::next`], but this call reads no block below `height`. After `None`, another
+    /// call can go further.
+    ///
+    /// # Errors
+    /// If no gateway can be reached.
+    pub async fn next_down_to(&mut self, height: u64) -> Result<Option<PastWrite>, ClientError> {
         loop {
             if let Some(write) = self.found.pop_front() {
                 return Ok(Some(write));
@@ -93,10 +102,11 @@ impl KeyHistory {
                 Some(top) => top,
                 None => self.begin().await?,
             };
-            if top < self.from {
+            let floor = self.from.max(height);
+            if top < floor {
                 return Ok(None);
             }
-            self.read_down_from(top).await?;
+            self.read_down_from(top, floor).await?;
         }
     }
 
@@ -139,8 +149,8 @@ impl KeyHistory {
         Ok(top)
     }
 
-    async fn read_down_from(&mut self, top: u64) -> Result<(), ClientError> {
-        let low = top.saturating_sub(self.run - 1).max(self.from);
+    async fn read_down_from(&mut self, top: u64, floor: u64) -> Result<(), ClientError> {
+        let low = top.saturating_sub(self.run - 1).max(floor);
         let mut parts = Vec::new();
         let mut end = top;
         while end >= low {
@@ -196,6 +206,8 @@ struct Step {
     write: Option<(WriteKind, Option<Vec<u8>>)>,
     /// The key's time to live, measured from the block's time.
     lasts_ms: Option<u64>,
+    /// Whether the key was absent before the transaction.
+    created: bool,
 }
 
 /// How the transactions of one block affected the key, in execution order.
@@ -221,7 +233,9 @@ impl Steps {
     fn of(block: &VerifiedBlock, key: &[u8]) -> Self {
         let steps = block.effects().filter_map(|(index, id, effects)| {
             let sender = block.transactions[index as usize].1.transaction.sender;
-            let mut step = Step { index, id, sender, write: None, lasts_ms: None };
+            let first = effects.iter().find(|effect| effect.is_write() && effect.name == key);
+            let created = first.is_some_and(|effect| !effect.existed);
+            let mut step = Step { index, id, sender, write: None, lasts_ms: None, created };
             for effect in effects.into_iter().filter(|effect| effect.stands && effect.name == key) {
                 match effect.kind {
                     EffectKind::Set(setter, value) => step.write = Some((kind_of(setter), Some(value))),
@@ -268,8 +282,8 @@ impl Walk {
         }
         self.times.push(time);
         let mut found = Vec::new();
-        for Step { index, id, sender, write, lasts_ms } in steps.into_iter().rev() {
-            let new = |kind, value, height, index, time| PastWrite {
+        for Step { index, id, sender, write, lasts_ms, created } in steps.into_iter().rev() {
+            let new = |kind: WriteKind, value, height, index, time| PastWrite {
                 kind,
                 value,
                 height,
@@ -278,6 +292,7 @@ impl Walk {
                 sender,
                 id,
                 entry: None,
+                created: created && kind != WriteKind::Expiry,
             };
             if let Some(lasts_ms) = lasts_ms.filter(|_| !self.is_decided) {
                 self.is_decided = true;

@@ -146,5 +146,6 @@ fn past_write(Authored { entry, sender, position, time }: Authored) -> PastWrite
         sender,
         id: entry.id,
         entry: Some(entry.index),
+        created: false,
     }
 }

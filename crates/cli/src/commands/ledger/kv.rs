@@ -164,7 +164,7 @@ pub(crate) enum Kv {
     History {
         /// Key
         name: OsString,
-        /// Do not search blocks below this height
+        /// Search down to this height, also past the creation of the key, and no further
         #[arg(long, value_name = "HEIGHT")]
         down_to: Option<u64>,
         #[command(flatten)]

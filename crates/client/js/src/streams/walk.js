@@ -17,11 +17,13 @@ import { committedOperations, keyEffects } from "./effects.js";
  * @property {bigint} timeMs
  * @property {Uint8Array} sender The public key that signed the transaction.
  * @property {Uint8Array} txid
+ * @property {boolean} created Whether the key was absent before this transaction. Any older writes belong to a key of
+ *   the same name that was deleted or has expired. The search for them may read back to block 1.
  */
 
 /**
  * The net effect of one transaction on a key: its last write, and the time to live that it set after that write.
- * @typedef {{index: number, txid: Uint8Array, sender: Uint8Array, write?: KeyWrite, lastsMs?: bigint}} Step
+ * @typedef {Pick<PastWrite, "txid" | "sender" | "created"> & {index: number, write?: KeyWrite, lastsMs?: bigint}} Step
  */
 
 /**
@@ -30,12 +32,14 @@ import { committedOperations, keyEffects } from "./effects.js";
  */
 export function stepsOf(block, key) {
   return block.transactions.flatMap((executed, index) => {
-    const effects = keyEffects(committedOperations(executed)).filter((effect) => equal(effect.key, key));
-    if (effects.length === 0) return [];
+    const own = committedOperations(executed).filter((one) => keyEffects([one]).some((did) => equal(did.key, key)));
+    if (own.length === 0) return [];
+    const { output } = own[0];
+    const created = output.kind === "done" && !output.existed;
     // Copies, since a view would keep the whole block in memory.
     /** @type {Step} */
-    const step = { index, txid: executed.txid, sender: executed.transaction.sender.slice() };
-    for (const effect of effects) {
+    const step = { index, txid: executed.txid, sender: executed.transaction.sender.slice(), created };
+    for (const effect of keyEffects(own)) {
       if (effect.how === "expire") step.lastsMs = effect.lastsMs;
       else [step.write, step.lastsMs] = [{ ...effect, key, value: effect.value?.slice() ?? null }, undefined];
     }
@@ -63,17 +67,17 @@ export class Walk {
     this.#times.push(Number(timeMs));
     /** @type {PastWrite[]} */
     const found = [];
-    for (const { index, txid, sender, write, lastsMs } of [...steps].reverse()) {
+    for (const { index, txid, sender, write, lastsMs, created } of [...steps].reverse()) {
       if (lastsMs !== undefined && !this.#isDecided) {
         this.#isDecided = true;
         const at = this.#times.findLastIndex((time) => time >= timeMs + lastsMs);
         if (at >= 0) {
           const later = { height: height + BigInt(this.#times.length - 1 - at), timeMs: BigInt(this.#times[at]) };
-          found.push({ how: "expire", value: null, ...later, index: null, sender, txid });
+          found.push({ how: "expire", value: null, ...later, index: null, sender, txid, created: false });
         }
       }
       if (write !== undefined) {
-        found.push({ how: write.how, value: write.value, height, index, timeMs, sender, txid });
+        found.push({ how: write.how, value: write.value, height, index, timeMs, sender, txid, created });
         this.#times = [Number(timeMs)];
         this.#isDecided = false;
       }

@@ -116,6 +116,18 @@ fn an_expiry_is_a_write_of_the_first_block_without_the_key() {
     assert_eq!(ledger.found(), expected);
 }
 
+#[test]
+fn only_a_transaction_that_finds_no_key_has_created_it() {
+    let (mut ledger, delete) = (Ledger::default(), || Operation::Delete { key: KEY.to_vec() });
+    ledger.block(10, vec![vec![put(), put()], vec![delete(), put()], vec![delete()]]);
+    ledger.block(11, vec![vec![delete(), put(), expire(1)]]);
+    ledger.block(12, vec![vec![put()], vec![put()]]);
+    let mut walk = Walk::default();
+    let writes = ledger.blocks.iter().rev().flat_map(|block| walk.writes(Steps::of(block, KEY)));
+    let created = writes.filter(|write| write.created).map(|write| place(&write));
+    assert_eq!(Vec::from_iter(created), [(3, Some(0)), (2, Some(0)), (1, Some(0))]);
+}
+
 /// Whatever the order of operations, a backward scan finds exactly the writes that the ledger
 /// executed.
 #[test]
