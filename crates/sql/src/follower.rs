@@ -15,7 +15,7 @@ use quorate_ledger::tree::{PageLog, Tree};
 use quorate_ledger::{Machine, StoredState, applications};
 use quorate_proof::TrustRoot;
 use quorate_types::{
-    BlockCertificate, Genesis, Header, Seq, SignedTransaction, TransactionId, TransactionResult, names,
+    BlockCertificate, Epoch, Genesis, Header, Seq, SignedTransaction, TransactionId, TransactionResult, names,
 };
 use std::sync::Arc;
 
@@ -44,6 +44,8 @@ pub struct Follower {
     /// Whether that block has a certificate of its own. A copy ends only at such a block.
     is_certified: bool,
     committed: Seq,
+    /// The epoch of that block, to which the stored handovers lead.
+    committed_epoch: Epoch,
     /// Whether a transaction of the database is open.
     is_writing: bool,
 }
@@ -77,7 +79,7 @@ impl Follower {
     ) -> Result<Self> {
         let state = StoredState { height: last.height, header_hash: header_hash(&last), tree };
         let machine = Machine::restore(genesis, applications(), state, &last)?;
-        let (genesis, committed) = (genesis.clone(), last.height);
+        let (genesis, committed, committed_epoch) = (genesis.clone(), last.height, last.epoch);
         Ok(Self {
             copy,
             genesis,
@@ -87,6 +89,7 @@ impl Follower {
             last,
             is_certified: true,
             committed,
+            committed_epoch,
             is_writing: false,
         })
     }
@@ -162,11 +165,14 @@ impl Follower {
             return Ok(());
         }
         self.write()?;
-        let handovers = Cell::Bytes(quorate_codec::encode(&trust.handovers_to(self.last.epoch)));
-        let values = [self.last.height.get().into(), self.last.time.0.into(), handovers];
-        self.copy.db.change("update head set height = $1, time_ms = $2, handovers = $3", &values)?;
+        if self.last.epoch != self.committed_epoch {
+            let handovers = Cell::Bytes(quorate_codec::encode(&trust.handovers_to(self.last.epoch)));
+            self.copy.db.change("update head set handovers = $1", &[handovers])?;
+        }
+        let values = [self.last.height.get().into(), self.last.time.0.into()];
+        self.copy.db.change("update head set height = $1, time_ms = $2", &values)?;
         self.copy.db.run("commit")?;
-        (self.committed, self.is_writing) = (self.last.height, false);
+        (self.committed, self.committed_epoch, self.is_writing) = (self.last.height, self.last.epoch, false);
         Ok(())
     }
 

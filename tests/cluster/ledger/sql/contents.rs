@@ -170,6 +170,15 @@ async fn after_random_calls_the_state_is_the_ledgers() {
         has(&based.fail(&["check", "--replay"], 3), &["cannot be replayed"]);
         assert_eq!(live.json(&["check", "--replay"])["compared"], true);
     }
+    // Within an epoch, a follower does not write the handovers again, so this damage stays.
+    for db in &live {
+        db.sql("update head set handovers = substr(handovers, 1, 1)");
+    }
+    let newest = net.json(&["kv", "put", "same", "epoch"])["height"].as_u64().unwrap();
+    for db in &live {
+        until("the follower has the block", || db.number("height from head") >= newest);
+        assert_eq!(db.number("length(handovers) from head"), 1, "{}", db.url);
+    }
     for follower in followers {
         let said = follower.said();
         let ready: Value =
