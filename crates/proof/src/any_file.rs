@@ -1,7 +1,7 @@
 //! Reads and verifies a proof file of any kind. Every program that takes such files asks this module, so that all of
 //! them give the same verdict.
 
-use crate::receipt::following;
+use crate::receipt::{check_ledger, following};
 use crate::sealed::{Disclosure, DisclosureError, VerifiedDisclosure};
 use crate::{
     Expiry, ExpiryError, KeyProof, KeyRights, Receipt, ReceiptError, StateError, StateProof, TrustRoot,
@@ -72,6 +72,14 @@ pub enum ProofFileError {
     /// The transaction and the result of a receipt do not belong together.
     #[error("its result belongs to another transaction, so one of the two was altered")]
     OtherResult,
+    /// The file is a short proof, and the verifier does not know the handovers that it leaves out.
+    #[error("it lacks the handovers that lead from epoch {known} to epoch {needed}")]
+    Short {
+        /// The last epoch whose members the verifier knows.
+        known: u64,
+        /// The epoch whose members the file takes for known.
+        needed: u64,
+    },
     /// A receipt is invalid, or a file is malformed.
     #[error("{0}")]
     Receipt(#[from] ReceiptError),
@@ -147,13 +155,43 @@ impl ProofFile {
         }
     }
 
+    /// Checks that `trust` knows the members of the epoch in which the file's handovers begin. A file of
+    /// another ledger passes, since no handovers would help it.
+    ///
+    /// # Errors
+    /// [`ProofFileError::Short`] if not.
+    pub fn check_beginning(&self, trust: &TrustRoot) -> Result<(), ProofFileError> {
+        let (header, certificate, handovers) = self.block();
+        let needed = handovers.first().map_or(certificate.epoch, |first| first.header.epoch).get();
+        let known = trust.members().epoch().get();
+        if header.ledger == trust.ledger() && needed > known {
+            return Err(ProofFileError::Short { known, needed });
+        }
+        Ok(())
+    }
+
+    /// Returns `trust` with the epochs that the file's handovers prove, so that short proofs verify against it.
+    /// The rest of the file stays unverified.
+    ///
+    /// # Errors
+    /// If the file is of another ledger, or a handover is missing or invalid.
+    pub fn extend(&self, trust: &TrustRoot) -> Result<TrustRoot, ProofFileError> {
+        check_ledger(trust, &self.ledger())?;
+        self.check_beginning(trust)?;
+        Ok(following(trust, self.block().2)?.unwrap_or_else(|| trust.clone()))
+    }
+
     /// Verifies the proof against the genesis. `sealed_on` is as for [`Disclosure::verify`].
     ///
     /// # Errors
     /// Returns the error from the first check that fails.
     pub fn verify(self, trust: &TrustRoot, sealed_on: &[LedgerId]) -> Result<VerifiedProof, ProofFileError> {
+        self.check_beginning(trust)?;
         let (header, certificate, handovers) = self.block();
-        let (header, epoch, handovers) = (header.clone(), certificate.epoch, handovers.to_vec());
+        let (header, epoch) = (header.clone(), certificate.epoch);
+        // Each kind skips the handovers that are followed here, and reports an invalid one in its own error.
+        let followed = following(trust, handovers).ok().flatten();
+        let trust = followed.as_ref().unwrap_or(trust);
         let (signers, facts) = match self {
             Self::Receipt(receipt) => {
                 let verified = receipt.verify(trust)?;
@@ -172,8 +210,6 @@ impl ProofFile {
                 (verified.receipt.signers.clone(), Facts::Disclosure(disclosure.value, verified))
             }
         };
-        let followed = following(trust, &handovers)?;
-        let trust = followed.as_ref().unwrap_or(trust);
         let members = trust.members_of(epoch).unwrap_or_else(|| trust.members());
         let signed_by =
             signers.iter().filter_map(|signer| Some(members.get(*signer)?.name.clone())).collect();

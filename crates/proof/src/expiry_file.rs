@@ -34,11 +34,19 @@ impl Expiry {
     /// # Panics
     /// If the state does not have exactly one leaf. A verified proof always has exactly one.
     pub fn to_json(&self) -> String {
+        self.to_json_from(0)
+    }
+
+    /// Writes a short file, as [`Receipt::to_json_from`](crate::Receipt::to_json_from) does.
+    ///
+    /// # Panics
+    /// As [`Self::to_json`].
+    pub fn to_json_from(&self, from_epoch: u64) -> String {
         let [leaf] = &self.state.leaves[..] else {
             panic!("the proof must have exactly one leaf, that of the session")
         };
         let (session_path, path_end) = path_to_file(&leaf.path);
-        let state = &self.state;
+        let ProvenState { header, links, certificate, .. } = &self.state;
         to_text(&File {
             schema: Self::SCHEMA.to_owned(),
             transaction: hex::encode(self.transaction.transaction.signed_bytes()),
@@ -46,7 +54,7 @@ impl Expiry {
             session: leaf.value.as_ref().map(hex::encode),
             session_path,
             path_end,
-            proof: BlockProofFile::new(&state.header, &state.links, &self.handovers, &state.certificate),
+            proof: BlockProofFile::new(header, links, &self.handovers, certificate, from_epoch),
         })
     }
 

@@ -167,12 +167,17 @@ impl KeyProof {
 
     /// Writes the proof as a file that `quorate receipt verify` checks.
     pub fn to_json(&self) -> String {
-        let state = &self.state;
+        self.to_json_from(0)
+    }
+
+    /// Writes a short file, as [`Receipt::to_json_from`](crate::Receipt::to_json_from) does.
+    pub fn to_json_from(&self, from_epoch: u64) -> String {
+        let ProvenState { header, links, certificate, .. } = &self.state;
         to_text(&File {
             schema: Self::SCHEMA.to_owned(),
             key: hex::encode(self.key.0),
             leaves: state.leaves.iter().map(LeafFile::new).collect(),
-            proof: BlockProofFile::new(&state.header, &state.links, &self.handovers, &state.certificate),
+            proof: BlockProofFile::new(header, links, &self.handovers, certificate, from_epoch),
         })
     }
 

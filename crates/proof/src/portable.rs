@@ -35,8 +35,8 @@ pub(crate) struct BlockProofFile {
     /// itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     links: Vec<HeaderFile>,
-    /// The chain of handovers from the first epoch to the block's epoch. Omitted for a block of the
-    /// first epoch.
+    /// The chain of handovers to the block's epoch, from the first epoch unless the proof is short.
+    /// Omitted if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     handovers: Vec<HandoverFile>,
     certificate: CertificateFile,
@@ -52,16 +52,19 @@ pub(crate) struct BlockProof {
 }
 
 impl BlockProofFile {
+    /// Leaves out the handovers that end an epoch before `from_epoch`.
     pub(crate) fn new(
         header: &Header,
         links: &[Header],
         handovers: &[Handover],
         certificate: &BlockCertificate,
+        from_epoch: u64,
     ) -> Self {
+        let handovers = handovers.iter().filter(|handover| handover.header.epoch.get() >= from_epoch);
         Self {
             header: HeaderFile::new(header),
             links: links.iter().map(HeaderFile::new).collect(),
-            handovers: handovers.iter().map(HandoverFile::new).collect(),
+            handovers: handovers.map(HandoverFile::new).collect(),
             certificate: CertificateFile::new(certificate),
         }
     }

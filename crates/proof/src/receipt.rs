@@ -95,12 +95,12 @@ pub(crate) fn check_ledger(trust: &TrustRoot, found: &LedgerId) -> Result<(), Re
     Err(ReceiptError::OtherLedger { found: found.to_string(), expected: expected.to_string() })
 }
 
-/// Returns a copy of `trust` extended by `handovers`, or `None` if `handovers` is empty.
+/// Returns a copy of `trust` extended by `handovers`, or `None` if it knows them all.
 pub(crate) fn following(
     trust: &TrustRoot,
     handovers: &[Handover],
 ) -> Result<Option<TrustRoot>, ReceiptError> {
-    if handovers.is_empty() {
+    if handovers.iter().all(|handover| handover.header.epoch < trust.members().epoch()) {
         return Ok(None);
     }
     let mut followed = trust.clone();

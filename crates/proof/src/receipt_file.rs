@@ -34,10 +34,16 @@ impl Receipt {
     /// # Panics
     /// Never: every field can be written as text.
     pub fn to_json(&self) -> String {
-        to_text(&self.to_file())
+        self.to_json_from(0)
     }
 
-    pub(crate) fn to_file(&self) -> File {
+    /// Writes a short file, without the handovers that lead to `from_epoch`. It verifies only with a
+    /// [`TrustRoot`](crate::TrustRoot) that has followed them, or with `quorate receipt verify --handovers`.
+    pub fn to_json_from(&self, from_epoch: u64) -> String {
+        to_text(&self.to_file(from_epoch))
+    }
+
+    pub(crate) fn to_file(&self, from_epoch: u64) -> File {
         let text = |digests: &[Digest]| digests.iter().map(Digest::to_string).collect();
         let leaf = self.result.leaf_bytes(&quorate_crypto::transaction_id(&self.transaction.transaction));
         File {
@@ -48,7 +54,13 @@ impl Receipt {
             index: self.transaction_path.index,
             transaction_path: text(&self.transaction_path.siblings),
             result_path: text(&self.result_path.siblings),
-            proof: BlockProofFile::new(&self.header, &self.links, &self.handovers, &self.certificate),
+            proof: BlockProofFile::new(
+                &self.header,
+                &self.links,
+                &self.handovers,
+                &self.certificate,
+                from_epoch,
+            ),
         }
     }
 

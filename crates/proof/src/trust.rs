@@ -229,8 +229,13 @@ impl TrustRoot {
 
     /// The known handovers that lead from the genesis to `epoch`.
     pub fn handovers_to(&self, epoch: Epoch) -> Vec<Handover> {
-        let until = usize::try_from(epoch.get()).unwrap_or(usize::MAX).saturating_add(1);
-        self.sets.iter().take(until).filter_map(|known| known.by.clone()).collect()
+        self.handovers_between(Epoch::ZERO, epoch)
+    }
+
+    /// The known handovers that lead from the members of `from` to those of `to`.
+    pub fn handovers_between(&self, from: Epoch, to: Epoch) -> Vec<Handover> {
+        let after = |epoch: Epoch| usize::try_from(epoch.get()).unwrap_or(usize::MAX).saturating_add(1);
+        self.sets.iter().take(after(to)).skip(after(from)).filter_map(|known| known.by.clone()).collect()
     }
 
     /// The members of `epoch`; `None` if they are not known.

@@ -2,6 +2,7 @@
 //! `tests/compat/languages` uses it from Go, Java and C#.
 
 mod doors;
+mod epochs;
 mod health;
 mod refusals;
 mod sessions;

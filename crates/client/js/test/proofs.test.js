@@ -182,6 +182,22 @@ test("a false handover is refused also by someone who knows the epoch", async ()
   await assert.rejects(verifyProof(JSON.stringify(json), informed), /the handover to epoch 1 does not verify/);
 });
 
+test("a short receipt verifies with the handovers of a whole one", async () => {
+  const whole = readProof(late);
+  const informed = await trust.follow(whole.handovers);
+  for (const fromEpoch of [1, 2n, 9]) {
+    const short = whole.toFile({ fromEpoch });
+    assert.deepEqual(JSON.parse(short).handovers ?? [], JSON.parse(late).handovers.slice(Number(fromEpoch)));
+    assert.equal((await verifyProof(short, informed)).epoch, 2n);
+    await assert.rejects(verifyProof(short, trust), /it is missing|no handovers prove/);
+  }
+  const json = JSON.parse(whole.toFile({ fromEpoch: 1 }));
+  json.handovers[0].certificate.signatures.length = 1;
+  await assert.rejects(verifyProof(JSON.stringify(json), informed), /the handover to epoch 2 does not verify/);
+  for (const options of [{ fromEpoch: -1 }, { from_epoch: 1 }, 1])
+    assert.throws(() => whole.toFile(options), sdk.InputError);
+});
+
 /** A valid end of the first epoch of the known ledger. */
 async function handoverAt(height) {
   const next = new MemberSet(height, 1, known.members.members);

@@ -77,8 +77,12 @@ class Expiry:
         """Parses the text of a file that `to_json` or `quorate … --receipt FILE` wrote."""
         return read_portable(text, "certificate of expiry", _from_file)
 
-    def to_json(self) -> str:
-        """The proof as the text of a file, which `from_json` reads."""
+    def to_json(self, *, from_epoch: int = 0) -> str:
+        """The proof as the text of a file, which `from_json` reads.
+
+        from_epoch: Leaves out the handovers that lead to this epoch. The file then verifies only with a
+            `Trust` that has followed them.
+        """
         ((session, path),) = self.state.leaves
         state = self.state
         return canonical(
@@ -88,7 +92,7 @@ class Expiry:
                 "session": None if session is None else session.hex(),
                 "session_path": [one.hex() for one in path.siblings],
                 "path_end": None if path.end is None else {"key_hash": path.end[0].hex(), "value_hash": path.end[1].hex()},
-                **chain_to_file(state.header, state.links, state.certificate, self.handovers),
+                **chain_to_file(state.header, state.links, state.certificate, self.handovers, from_epoch),
             }
         )
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, TypeVar
 
+from .checks import check_number
 from .errors import UNREADABLE_PROOF
 from .keys import verify_client
 from .layout import LayoutError
@@ -118,12 +119,14 @@ def read_proof_file(path: str | Path) -> str:
 
 
 def chain_to_file(
-    header: Header, links: Sequence[Header], certificate: Certificate, handovers: Sequence[Handover]
+    header: Header, links: Sequence[Header], certificate: Certificate, handovers: Sequence[Handover], from_epoch: int
 ) -> dict[str, Any]:
     """Builds the JSON fields that end every proof file: a block header and its proof.
 
-    The fields `links` and `handovers` are left out if they are empty.
+    The handovers that lead to `from_epoch` are left out, and so are the fields `links` and `handovers` if they are empty.
     """
+    check_number(from_epoch, "from_epoch")
+    handovers = [handover for handover in handovers if handover.header.epoch >= from_epoch]
     file: dict[str, Any] = {"header": header_to_file(header)}
     if links:
         file["links"] = [header_to_file(link) for link in links]

@@ -98,8 +98,12 @@ class Receipt:
         """Parses the text of a receipt file."""
         return read_portable(text, "receipt", _from_file)
 
-    def to_json(self) -> str:
-        """The receipt as the text of a file, which `from_json` reads."""
+    def to_json(self, *, from_epoch: int = 0) -> str:
+        """The receipt as the text of a file, which `from_json` reads.
+
+        from_epoch: Leaves out the handovers that lead to this epoch. The file then verifies only with a
+            `Trust` that has followed them.
+        """
         return canonical(
             {
                 "schema": _SCHEMA,
@@ -108,7 +112,7 @@ class Receipt:
                 "index": self.transaction_path.index,
                 "transaction_path": [one.hex() for one in self.transaction_path.siblings],
                 "result_path": [one.hex() for one in self.result_path.siblings],
-                **chain_to_file(self.header, self.links, self.certificate, self.handovers),
+                **chain_to_file(self.header, self.links, self.certificate, self.handovers, from_epoch),
             }
         )
 

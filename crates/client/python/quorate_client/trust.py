@@ -199,6 +199,8 @@ class Trust:
             if (link.ledger, link.height, link.parent) != (last.ledger, last.height + 1, last.hash):
                 raise ProofError("the headers between the block and the certificate do not form a chain")
             last = link
+        if last.epoch > self.epoch:
+            raise ProofError(f"it belongs to epoch {last.epoch}, but no handovers prove who the members of that epoch are")
         if not all(self.names_members(one) for one in (header, *links)):
             raise ProofError("a header does not name the members of the next block")
         if (certificate.epoch, certificate.height, certificate.header_hash) != (last.epoch, last.height, last.hash):

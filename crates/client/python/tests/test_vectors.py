@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from quorate_client import Committed, Expiry, Failed, Genesis, GenesisError, Key, ProofError, Receipt, Trust
+from quorate_client import Committed, Expiry, Failed, Genesis, GenesisError, InputError, Key, ProofError, Receipt, Trust
 from quorate_client.blocks import Block, _Expiries
 from quorate_client.keys import KeyFileError, public_key_from_text, public_key_to_text, verify_client, verify_strict
 from quorate_client.merkle import Path as MerklePath
@@ -103,6 +103,20 @@ def test_genesis() -> None:
         assert good in file["file"], good
         with pytest.raises(GenesisError, match=why):
             Genesis.parse(file["file"].replace(good, bad, 1))
+
+
+def test_a_short_receipt_verifies_with_the_handovers_of_a_whole_one() -> None:
+    file = vectors("receipts.json")
+    trust = Trust.of(Genesis.parse(file["genesis"]))
+    whole = Receipt.from_json(next(one["text"] for one in file["receipts"] if one["what"] == "of the third epoch"))
+    for epoch, why in [(1, "a handover of epoch 0 is missing"), (2, "no handovers prove"), (9, "no handovers prove")]:
+        short = Receipt.from_json(whole.to_json(from_epoch=epoch))
+        assert short == replace(whole, handovers=whole.handovers[epoch:])
+        assert short.verify(trust.follow(whole.handovers)) == whole.verify(trust)
+        with pytest.raises(ProofError, match=why):
+            short.verify(trust)
+    with pytest.raises(InputError, match="from_epoch"):
+        whole.to_json(from_epoch=-1)
 
 
 def test_pair() -> None:

@@ -150,9 +150,14 @@ impl Outcome {
     /// Returns the proof of this outcome in the file format that `quorate receipt verify` reads.
     /// Returns `None` if the outcome has neither a receipt nor a proof of expiry.
     pub fn to_file(&self) -> Option<String> {
+        self.to_file_from(0)
+    }
+
+    /// Like [`Outcome::to_file`], but returns a short file, as [`Receipt::to_json_from`] does.
+    pub fn to_file_from(&self, from_epoch: u64) -> Option<String> {
         match self {
-            Self::Expired(expiry) => Some(expiry.to_json()),
-            _ => self.done().map(|proven| proven.receipt.to_json()),
+            Self::Expired(expiry) => Some(expiry.to_json_from(from_epoch)),
+            _ => self.done().map(|proven| proven.receipt.to_json_from(from_epoch)),
         }
     }
 

@@ -175,7 +175,7 @@ impl Disclosure {
     pub fn to_json(&self) -> String {
         to_text(&File {
             schema: Self::SCHEMA.to_owned(),
-            receipt: self.receipt.to_file(),
+            receipt: self.receipt.to_file(0),
             operation: self.operation,
             salt: hex::encode(self.salt),
             value: hex::encode(&self.value),

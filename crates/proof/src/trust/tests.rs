@@ -1,6 +1,7 @@
 mod vectors;
 
 use super::*;
+use crate::any_file::{ProofFile, ProofFileError};
 use crate::read_index::{ReadIndex, ReadMark};
 use crate::receipt::tests::{member, trust};
 use crate::receipt::{Receipt, ReceiptError};
@@ -238,6 +239,33 @@ fn g4_a_receipt_of_a_later_epoch_holds_the_handovers_to_it() {
     let mut followed = trust.clone();
     good.handovers.iter().for_each(|handover| assert_eq!(followed.follow(handover), Ok(true)));
     assert!(silent.verify(&followed).is_ok());
+}
+
+#[test]
+fn g4_a_short_receipt_verifies_with_the_handovers_of_a_whole_one() {
+    let genesis = trust();
+    let of_epoch = |epoch: u64| receipt(&genesis, last(&genesis, epoch - 1).next(), epoch);
+    let file = |epoch: u64, from: u64| ProofFile::from_json(&of_epoch(epoch).to_json_from(from)).unwrap();
+    let verdict = |file: ProofFile, trust: &TrustRoot| file.verify(trust, &[]).map(|proof| proof.signed_by);
+    let (whole, signers) = (of_epoch(2), verdict(file(2, 0), &genesis).unwrap());
+    let [one, three] = [1, 3].map(|epoch| file(epoch, 0).extend(&genesis).unwrap());
+    for (from, left_out) in [(0, 0), (1, 1), (2, 2), (u64::MAX, 2)] {
+        let handovers = three.handovers_between(Epoch::new(from), Epoch::new(2));
+        assert_eq!(handovers, &whole.handovers[left_out..]);
+        assert_eq!(file(2, from), ProofFile::Receipt(Receipt { handovers, ..whole.clone() }));
+        assert_eq!(verdict(file(2, from), &three).unwrap(), signers);
+    }
+    assert_eq!(verdict(file(2, 1), &one).unwrap(), signers);
+    assert_eq!(verdict(file(2, 1), &genesis), Err(ProofFileError::Short { known: 0, needed: 1 }));
+    assert_eq!(verdict(file(2, 2), &one), Err(ProofFileError::Short { known: 1, needed: 2 }));
+    assert_eq!(file(2, 2).extend(&genesis), Err(ProofFileError::Short { known: 0, needed: 2 }));
+
+    let mut forged = whole;
+    forged.handovers[1].certificate.signatures.pop();
+    let forged = ProofFile::Receipt(forged);
+    for error in [forged.extend(&genesis).unwrap_err(), verdict(forged, &genesis).unwrap_err()] {
+        assert!(matches!(error, ProofFileError::Receipt(ReceiptError::Handover(_))), "{error}");
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use quorate_client::v1::read_local_request::{KvScan, TopicRead};
 use quorate_client::{
     AgreedAnswer, ClientError, Error, ErrorCode, PublicKey, StateKey, StateProof, public_key_to_text, v1,
 };
-use quorate_types::{coord, limits, operation};
+use quorate_types::{Epoch, coord, limits, operation};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -29,6 +29,8 @@ pub(super) struct GetRequest {
     app: Option<String>,
     /// Whether to return the proof.
     proof: Option<bool>,
+    /// Leaves out of the proof the handovers that lead to this epoch.
+    from_epoch: Option<u64>,
 }
 
 #[derive(Default, Serialize, ToSchema)]
@@ -58,7 +60,7 @@ pub(super) struct Reading {
     (status = 200, description = "The value, or that there is none", body = Reading),
 ))]
 pub(super) async fn get(State(service): State<Service>, body: Text) -> Result<Json<Reading>, Problem> {
-    let (client, GetRequest { key, key_hex, app, proof }) = (&service.0.client, body.parse()?);
+    let (client, GetRequest { key, key_hex, app, proof, from_epoch }) = (&service.0.client, body.parse()?);
     let (key, app, wants_proof) = (needed("key", key, key_hex)?, other_than_kv(app)?, proof == Some(true));
     check_leaf(&service, app.as_deref().unwrap_or_default(), &key)?;
     if key.len() > usize::from(u16::MAX) {
@@ -83,7 +85,8 @@ pub(super) async fn get(State(service): State<Service>, body: Text) -> Result<Js
         if app.is_none() { stored.map(|stored| stored.value) } else { read.leaf(0).map(<[u8]>::to_vec) };
     let (found, (value, value_hex), height) = (value.is_some(), split(value), read.state.header.height.get());
     let proof = wants_proof.then(|| {
-        let handovers = client.trust().handovers_to(read.state.certificate.epoch);
+        let from = Epoch::new(from_epoch.unwrap_or(0));
+        let handovers = client.trust().handovers_between(from, read.state.certificate.epoch);
         StateProof { key: keys[0].to_bytes(), state: read.state, handovers }.to_json()
     });
     Ok(Json(Reading { found, value, value_hex, revision, expires_ms, height, proof, ..absent }))

@@ -137,6 +137,9 @@ fn refused(error: ProofFileError) -> Problem {
     let problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, code, why);
     match code {
         ErrorCode::ProofUnreadable => problem.fix(WHAT_TO_SEND),
+        _ if matches!(error, ProofFileError::Short { .. }) => problem
+            .titled("the proxy does not know the proof's epoch")
+            .fix("do not trust it yet: send a whole proof, or try again once the proxy's /health passes"),
         _ => problem.titled("the proof is invalid").fix("do not trust it"),
     }
 }

@@ -46,6 +46,9 @@ pub(super) struct Signed {
     /// The ledger time after which it cannot execute.
     #[serde(skip_serializing_if = "Option::is_none")]
     valid_until_ms: Option<u64>,
+    /// Add this for `submit` to leave out of the receipt the handovers that lead to this epoch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    from_epoch: Option<u64>,
 }
 
 /// The proven, final outcome of a transaction.
@@ -151,6 +154,7 @@ pub(super) async fn sign(State(service): State<Service>, body: Text) -> Result<J
         signed: hex::encode([&transaction.signed_bytes()[..], &signature.0].concat()),
         txid: Some(transaction_id(&transaction).to_string()),
         valid_until_ms: Some(transaction.valid_until.0),
+        from_epoch: None,
     }))
 }
 
@@ -166,7 +170,7 @@ pub(super) async fn sign(State(service): State<Service>, body: Text) -> Result<J
 ))]
 pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result<Json<Outcome>, Problem> {
     let wrong = |problem: Problem| problem.fix("call `sign` first, and send its answer");
-    let Signed { signed, txid, .. } = body.parse().map_err(wrong)?;
+    let Signed { signed, txid, from_epoch, .. } = body.parse().map_err(wrong)?;
     let signed = decoded(signed.trim()).ok_or_else(|| {
         Problem::input("`signed` is not a transaction")
             .fix("send the field `signed` as `sign` has returned it")
@@ -180,9 +184,10 @@ pub(super) async fn submit(State(service): State<Service>, body: Text) -> Result
     // The client goes on sending if its caller leaves, so the request must count as memory until the timeout.
     let decided = tokio::spawn(async move { (decide(&service.0.client, signed).await, body).0 });
     let outcome = decided.await.map_err(|_| Problem::busy("it is stopping"))??;
+    let receipt = outcome.to_file_from(from_epoch.unwrap_or(0));
     match &outcome {
-        Committed(done) => Ok(Json(Outcome { receipt: outcome.to_file(), ..Outcome::executed(done) })),
-        _ => Err(not_committed(&outcome, id)),
+        Committed(done) => Ok(Json(Outcome { receipt, ..Outcome::executed(done) })),
+        _ => Err(not_committed(&outcome, id, receipt)),
     }
 }
 
@@ -203,7 +208,7 @@ async fn decide(client: &Client, signed: SignedTransaction) -> Result<Decided, C
     Ok(outcome)
 }
 
-fn not_committed(outcome: &Decided, id: TransactionId) -> Problem {
+fn not_committed(outcome: &Decided, id: TransactionId, receipt: Option<String>) -> Problem {
     const FIND_OUT: &str =
         "it may have committed earlier: find that out from your data, before you sign again";
     let (status, proven) = match outcome {
@@ -253,7 +258,7 @@ fn not_committed(outcome: &Decided, id: TransactionId) -> Problem {
     };
     // The undamaged bytes, or these on their own ledger, may have committed.
     problem.0.may_still_commit = Some(proven.is_none() && code != ErrorCode::TooLarge);
-    problem.0.outcome = proven.map(|proven| Outcome { receipt: outcome.to_file(), ..proven });
+    problem.0.outcome = proven.map(|proven| Outcome { receipt, ..proven });
     problem
 }
 

@@ -5,7 +5,7 @@ mod search;
 use self::search::Searches;
 use super::{Error, Store};
 use axum::Router;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
@@ -13,6 +13,7 @@ use axum::routing::get;
 use quorate_client::{Client, Outcome};
 use quorate_types::ErrorCode;
 use quorate_types::coord::Revision;
+use serde::Deserialize;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -63,6 +64,13 @@ impl IntoResponse for Missing {
     }
 }
 
+#[derive(Deserialize)]
+struct Asked {
+    /// Leaves out the handovers that lead to this epoch.
+    #[serde(default)]
+    from_epoch: u64,
+}
+
 struct Receipts {
     store: Store,
     client: Client,
@@ -84,6 +92,7 @@ pub(crate) fn receipts(store: Store, client: Client) -> Router {
 async fn answer(
     State(receipts): State<Arc<Receipts>>,
     Path(revision): Path<String>,
+    Query(Asked { from_epoch }): Query<Asked>,
 ) -> Result<Response, Missing> {
     let Receipts { store, client, searches, fetches } = &*receipts;
     let Ok(revision @ 2..) = revision.parse::<Revision>() else { return Err(Missing::NoRevision) };
@@ -96,7 +105,7 @@ async fn answer(
     let outcome = timeout(FETCH_TIMEOUT, fetch).await.unwrap_or_else(|_| Err("it took too long".to_owned()));
     match outcome.map_err(Missing::Unavailable)? {
         Outcome::Committed(done) => {
-            Ok(([(CONTENT_TYPE, "application/json")], done.receipt.to_json()).into_response())
+            Ok(([(CONTENT_TYPE, "application/json")], done.receipt.to_json_from(from_epoch)).into_response())
         }
         Outcome::Refused { code: ErrorCode::Pruned, .. } => Err(Missing::Gone),
         // A gateway that has pruned the block may have forgotten the transaction too.

@@ -16,7 +16,7 @@ use crate::output::time;
 use crate::safe_files;
 use crate::schema::{Hash, Schema, Written};
 use crate::text_files;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use documents::{
     DISCLOSURE_VERIFY, EXPIRY_SHOW, EXPIRY_VERIFY, ExpiryDocument, ExpiryShown, ExpiryVerified, RECEIPT_SHOW,
     RECEIPT_VERIFY, RIGHTS_SHOW, RIGHTS_VERIFY, ReceiptShown, ReceiptVerified, RightsShown, RightsVerified,
@@ -51,6 +51,8 @@ pub(crate) enum Command {
         notarised: Option<PathBuf>,
         #[command(flatten)]
         sealed_on: SealedOn,
+        #[command(flatten)]
+        whole: Whole,
     },
     /// Prove a sealed value to somebody who is not among its readers, offline
     ///
@@ -69,6 +71,8 @@ pub(crate) enum Command {
         operation: Option<u32>,
         #[command(flatten)]
         open: Open,
+        #[command(flatten)]
+        whole: Whole,
     },
     /// Print the content of a receipt without checking it
     Show {
@@ -77,12 +81,52 @@ pub(crate) enum Command {
     },
 }
 
+/// The proof that has the handovers which a short one leaves out.
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Whole {
+    /// For a short proof: take the handovers that it leaves out from this whole receipt or proof
+    #[arg(long, value_name = "FILE")]
+    handovers: Option<PathBuf>,
+}
+
+impl Whole {
+    /// The genesis, with the epochs that the whole proof adds.
+    fn trust(&self, context: &Context) -> Result<TrustRoot> {
+        let trust = context.trust()?;
+        let Some(path) = &self.handovers else { return Ok(trust) };
+        if path.as_os_str() == "-" {
+            return Err(Failure::new(ErrorCode::Usage)
+                .what("--handovers cannot read standard input")
+                .why("that is kept for the short proof")
+                .fix("give the path of the whole one"));
+        }
+        read(path)?.extend(&trust).map_err(|error| {
+            invalid(path, &error.to_string()).fix(
+                "give --handovers a whole proof of this ledger; to get one: quorate tx status TXID \
+                 --receipt FILE",
+            )
+        })
+    }
+}
+
+/// Fails if `proof` is short, and `trust` lacks the handovers that it leaves out.
+fn check_beginning(path: &Path, proof: &ProofFile, trust: &TrustRoot) -> Result {
+    proof.check_beginning(trust).map_err(|error| {
+        invalid(path, &error.to_string()).fix(
+            "do not trust it yet; name a whole receipt that has these handovers: --handovers FILE",
+        )
+    })
+}
+
 pub(crate) fn run(context: &Context, command: &Command) -> Result {
     match command {
-        Command::Verify { file, notarised, sealed_on } => {
-            verify(context, file, notarised.as_deref(), &sealed_on.sealed_on)
+        Command::Verify { file, notarised, sealed_on, whole } => {
+            verify(context, file, notarised.as_deref(), &sealed_on.sealed_on, whole)
         }
-        Command::Disclose { file, operation, open } => disclosure::disclose(context, file, open, *operation),
+        Command::Disclose { file, operation, open, whole } => {
+            disclosure::disclose(context, file, open, *operation, whole)
+        }
         Command::Show { file } => show(context, file),
     }
 }
@@ -149,15 +193,22 @@ fn unknown_kind(path: &Path) -> Failure {
     unreadable(path, "this command does not know its kind")
 }
 
-fn verify(context: &Context, path: &Path, notarised: Option<&Path>, sealed_on: &[LedgerId]) -> Result {
+fn verify(
+    context: &Context,
+    path: &Path,
+    notarised: Option<&Path>,
+    sealed_on: &[LedgerId],
+    whole: &Whole,
+) -> Result {
     if path == Path::new("-") && notarised == Some(path) {
         return Err(Failure::new(ErrorCode::Usage)
             .what("the receipt and --file both name standard input")
             .why("it can hold only one of them")
             .fix("give the path of the other"));
     }
-    let trust = context.trust()?;
+    let trust = whole.trust(context)?;
     let (proof, claim) = (read(path)?, notarised.map(|file| Claim::of(file, &trust)).transpose()?);
+    check_beginning(path, &proof, &trust)?;
     let ledger = proof.ledger();
     let VerifiedProof { facts, signed_by, needed, .. } =
         proof.verify(&trust, sealed_on).map_err(|error| {

@@ -1,10 +1,11 @@
 // What every proof ends with: a header, and the way from it to the genesis.
 
 import { ProofError } from "../errors.js";
-import { hex } from "../format/bytes.js";
+import { asU64, hex } from "../format/bytes.js";
 import { CERTIFICATE_KINDS, Certificate, Handover, Header } from "../format/header.js";
 import { MAX_MEMBERS, MemberSet } from "../format/members.js";
 import { atMost } from "../format/message.js";
+import { checkOptions } from "../format/options.js";
 import { SignedTransaction, Transaction } from "../format/transaction.js";
 import { MAX_LINKS } from "./trust.js";
 
@@ -16,6 +17,11 @@ import { MAX_LINKS } from "./trust.js";
  * @property {readonly Header[]} links The later headers, up to the one that `certificate` is for.
  * @property {Certificate} certificate
  * @property {readonly Handover[]} handovers From the genesis to the certificate's epoch.
+ */
+/**
+ * @typedef {object} FileOptions
+ * @property {bigint | number} [fromEpoch] Leaves out the handovers that lead to this epoch. The file then verifies only
+ *   with a `Trust` that has followed them.
  */
 /**
  * One check that a proof has passed.
@@ -147,8 +153,14 @@ function handoverFromFile(field) {
   return new Handover(header, certificateFromFile(file.certificate, header), next);
 }
 
-/** @param {Chain} chain */
-export function chainToFile({ header, links, handovers, certificate }) {
+/**
+ * @param {Chain} chain
+ * @param {FileOptions} options
+ */
+export function chainToFile({ header, links, handovers: all, certificate }, options) {
+  checkOptions(options, ["fromEpoch"]);
+  const from = asU64(options.fromEpoch ?? 0, "fromEpoch");
+  const handovers = all.filter((handover) => handover.header.epoch >= from);
   return {
     header: headerToFile(header),
     ...(links.length > 0 && { links: links.map(headerToFile) }),

@@ -43,8 +43,11 @@ export class Expiry {
     return JSON.parse(this.toFile());
   }
 
-  /** The text of a proof file, which `verifyProof` and `quorate receipt verify` check. */
-  toFile() {
+  /**
+   * The text of a proof file, which `verifyProof` and `quorate receipt verify` check.
+   * @param {import("./chain.js").FileOptions} [options]
+   */
+  toFile(options = {}) {
     const { value, path, path_end } = leafToFile(this.state.leaves[0]);
     const own = {
       schema: Expiry.SCHEMA,
@@ -53,7 +56,7 @@ export class Expiry {
       session_path: path,
       path_end,
     };
-    return `${printJson({ ...own, ...chainToFile(this.state) })}\n`;
+    return `${printJson({ ...own, ...chainToFile(this.state, options) })}\n`;
   }
 
   /**

@@ -97,7 +97,9 @@ export function readProof(contents) {
  * @param {Trust} trust
  */
 async function checkKnownHandovers(handovers, trust) {
-  const own = await Trust.of(trust.genesis).follow(handovers.filter(({ header }) => header.epoch < trust.epoch));
+  const known = handovers.filter(({ header }) => header.epoch < trust.epoch);
+  const leftOut = trust.handoversTo(known[0]?.header.epoch ?? 0n);
+  const own = await Trust.of(trust.genesis).follow([...leftOut, ...known]);
   const epoch = own.handovers.findIndex(({ header }, at) => !equal(header.hash, trust.handovers[at].header.hash));
   if (epoch < 0) return;
   throw new ProofError(

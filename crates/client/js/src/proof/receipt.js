@@ -107,8 +107,11 @@ export class Receipt {
     return JSON.parse(this.toFile());
   }
 
-  /** The text of a proof file, which `verifyProof` and `quorate receipt verify` check. */
-  toFile() {
+  /**
+   * The text of a proof file, which `verifyProof` and `quorate receipt verify` check.
+   * @param {import("./chain.js").FileOptions} [options]
+   */
+  toFile(options = {}) {
     const file = {
       schema: Receipt.SCHEMA,
       ...signedToFile(this.transaction),
@@ -116,7 +119,7 @@ export class Receipt {
       index: this.transactionPath.index,
       transaction_path: this.transactionPath.siblings.map(hex),
       result_path: this.resultPath.siblings.map(hex),
-      ...chainToFile(this),
+      ...chainToFile(this, options),
     };
     return `${printJson(file)}\n`;
   }

@@ -117,10 +117,13 @@ export class StateProof {
     return JSON.parse(this.toFile());
   }
 
-  /** The text of a proof file, which `verifyProof` and `quorate receipt verify` check. */
-  toFile() {
+  /**
+   * The text of a proof file, which `verifyProof` and `quorate receipt verify` check.
+   * @param {import("./chain.js").FileOptions} [options]
+   */
+  toFile(options = {}) {
     const { stateKey, state } = this;
-    return `${printJson({ schema: StateProof.SCHEMA, key: hex(stateKey), ...leafToFile(state.leaves[0]), ...chainToFile(state) })}\n`;
+    return `${printJson({ schema: StateProof.SCHEMA, key: hex(stateKey), ...leafToFile(state.leaves[0]), ...chainToFile(state, options) })}\n`;
   }
 
   /**
@@ -171,10 +174,13 @@ export class KeyProof {
     return JSON.parse(this.toFile());
   }
 
-  /** The text of a proof file, which `verifyProof` and `quorate receipt verify` check. */
-  toFile() {
+  /**
+   * The text of a proof file, which `verifyProof` and `quorate receipt verify` check.
+   * @param {import("./chain.js").FileOptions} [options]
+   */
+  toFile(options = {}) {
     const { key, state } = this;
-    return `${printJson({ schema: KeyProof.SCHEMA, key: hex(key), leaves: state.leaves.map(leafToFile), ...chainToFile(state) })}\n`;
+    return `${printJson({ schema: KeyProof.SCHEMA, key: hex(key), leaves: state.leaves.map(leafToFile), ...chainToFile(state, options) })}\n`;
   }
 
   /**

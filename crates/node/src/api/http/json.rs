@@ -153,7 +153,7 @@ async fn submit(
     let request =
         v1::SubmitAndWaitRequest { tx: Some(quorate_api::transaction_to(&signed)), wait_ms: wait.wait_ms() };
     let answer = service.submit_and_wait(request).await;
-    response(&service, answer, wait.expect).await
+    response(&service, answer, wait).await
 }
 
 /// The outcome of a transaction, with the receipt that proves it.
@@ -180,18 +180,16 @@ async fn outcome(
     let txid = hex::decode(&txid).map_err(|_| Problem::input("a transaction id has 64 hex digits"))?;
     let request = v1::GetOutcomeRequest { txid, wait_ms: wait.wait_ms() };
     let answer = service.get_outcome(&reader, request).await?;
-    response(&service, answer, wait.expect).await
+    response(&service, answer, wait).await
 }
 
-async fn response(
-    service: &Service,
-    answer: v1::Outcome,
-    expect: Option<Expected>,
-) -> Result<Response, Problem> {
+async fn response(service: &Service, answer: v1::Outcome, wait: Wait) -> Result<Response, Problem> {
+    let (expect, from_epoch) = (wait.expect, wait.from_epoch);
     let is_large = answer.encoded_len() > LARGE_OUTCOME_BYTES;
     let encode = move |service: &Service| {
-        let outcome = Outcome::of(answer, &service.shared.trust)?;
-        let place = [(header::LOCATION, format!("/v1/tx/{}", outcome.txid))];
+        let outcome = Outcome::of(answer, &service.shared.trust, from_epoch)?;
+        let query = if from_epoch > 0 { format!("?from_epoch={from_epoch}") } else { String::new() };
+        let place = [(header::LOCATION, format!("/v1/tx/{}{query}", outcome.txid))];
         Ok(if expect == Some(Expected::Committed) && outcome.code.is_some() {
             (place, Problem::not_committed(outcome)).into_response()
         } else if outcome.receipt.is_some() {

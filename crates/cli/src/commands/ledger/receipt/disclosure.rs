@@ -1,7 +1,7 @@
 //! `quorate receipt disclose`, and what `receipt verify` says about a disclosure.
 
 use super::documents::{DISCLOSURE_VERIFY, Disclosed};
-use super::{Signed, read, refused};
+use super::{Signed, Whole, check_beginning, read, refused};
 use crate::commands::ledger::sealing::{Open, does_not_open};
 use crate::context::Context;
 use crate::escape::{for_terminal, quoted};
@@ -23,17 +23,28 @@ pub(super) const ASK_AGAIN: &str =
 const GET_ONE: &str =
     "use the receipt of a sealed value's write, or that of a read: quorate kv get KEY --receipt FILE";
 
-pub(super) fn disclose(context: &Context, path: &Path, open: &Open, operation: Option<u32>) -> Result {
-    let trust = context.trust()?;
+pub(super) fn disclose(
+    context: &Context,
+    path: &Path,
+    open: &Open,
+    operation: Option<u32>,
+    whole: &Whole,
+) -> Result {
+    let trust = whole.trust(context)?;
     let opener = open.read(trust.ledger())?.0.ok_or_else(|| Failure::new(ErrorCode::Usage))?;
     let cannot = |why: String| {
         Failure::new(ErrorCode::ReceiptInvalid)
             .what(format!("{} cannot be disclosed", path.display()))
             .why(why)
     };
-    let ProofFile::Receipt(receipt) = read(path)? else {
+    let proof = read(path)?;
+    check_beginning(path, &proof, &trust)?;
+    let ProofFile::Receipt(mut receipt) = proof else {
         return Err(cannot("it is not the receipt of a transaction".to_owned()).only_fix(GET_ONE));
     };
+    // Whoever gets the disclosure may have only the genesis.
+    receipt.handovers.retain(|handover| handover.header.epoch >= trust.members().epoch());
+    receipt.handovers = [trust.handovers_to(receipt.certificate.epoch), receipt.handovers].concat();
     let (ledger, count) =
         (receipt.header.ledger, receipt.transaction.transaction.operations().map(|all| all.0.len()));
     let disclosure = opener.disclose(&trust, receipt, operation).map_err(|error| match error {

@@ -155,6 +155,10 @@ pub(super) struct Rights {
     #[serde(default)]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     wait_ms: Option<u32>,
+    /// Leaves out of the proof the handovers that lead to this epoch. `quorate receipt verify` then
+    /// takes them from a whole proof, with `--handovers FILE`.
+    #[serde(default)]
+    from_epoch: u64,
 }
 
 /// The permissions of a key as of the last certified block, with a proof.
@@ -180,8 +184,8 @@ pub(super) async fn client(
     let key = public_key(&key)?;
     let keys = KeyRights::leaves_of(key).iter().map(StateKey::to_bytes).collect();
     let file = move |state, handovers| KeyProof { key, state, handovers }.to_json();
-    super::proofs::answer(&service, &reader, keys, asked.at_least, Freshness(asked.read, asked.wait_ms), file)
-        .await
+    let freshness = Freshness(asked.read, asked.wait_ms);
+    super::proofs::answer(&service, &reader, keys, asked.at_least, asked.from_epoch, freshness, file).await
 }
 
 /// Decodes a public key in a path.

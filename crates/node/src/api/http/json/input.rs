@@ -29,6 +29,10 @@ pub(super) struct Wait {
     /// transaction failed, and 408 if its outcome is unknown.
     #[param(inline)]
     pub(super) expect: Option<Expected>,
+    /// Leaves out of the receipt the handovers that lead to this epoch. `quorate receipt verify` then
+    /// takes them from a whole proof, with `--handovers FILE`.
+    #[serde(default)]
+    pub(super) from_epoch: u64,
 }
 
 impl Wait {

@@ -12,7 +12,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use quorate_api::v1;
 use quorate_proof::{ProvenState, StateProof};
-use quorate_types::{ErrorCode, Handover, StateKey, operation};
+use quorate_types::{Epoch, ErrorCode, Handover, StateKey, operation};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
@@ -45,6 +45,10 @@ pub(super) struct Proven {
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
+    /// Leaves out of the proof the handovers that lead to this epoch. `quorate receipt verify` then
+    /// takes them from a whole proof, with `--handovers FILE`.
+    #[serde(default)]
+    from_epoch: u64,
 }
 
 #[derive(Clone, Copy, Default, Deserialize, ToSchema)]
@@ -88,16 +92,17 @@ pub(super) async fn proof(
     let (key, freshness) = (key.to_bytes(), Freshness(asked.read, asked.wait_ms));
     let keys = vec![key.clone()];
     let file = move |state, handovers| StateProof { key, state, handovers }.to_json();
-    answer(&service, &reader, keys, asked.at_least, freshness, file).await
+    answer(&service, &reader, keys, asked.at_least, asked.from_epoch, freshness, file).await
 }
 
 /// Answers with the `file` that proves `keys`. It gets their state, and the handovers that a client
-/// needs to verify the state's certificate.
+/// needs to verify the state's certificate if it knows `from_epoch`.
 pub(super) async fn answer(
     service: &Service,
     reader: &Reader,
     keys: Vec<Vec<u8>>,
     at_least: u64,
+    from_epoch: u64,
     freshness: Freshness,
     file: impl FnOnce(ProvenState, Vec<Handover>) -> String + Send + 'static,
 ) -> Result<Response, Problem> {
@@ -110,7 +115,7 @@ pub(super) async fn answer(
         _ => Problem::from(status),
     })?;
     let state = quorate_api::proven_state_from(state).map_err(|_| ErrorCode::Internal)?;
-    let handovers = service.shared.trust.handovers_to(state.certificate.epoch);
+    let handovers = service.shared.trust.handovers_between(Epoch::new(from_epoch), state.certificate.epoch);
     let mut headers = freshness.consistency("proven");
     headers.insert("quorate-height", state.header.height.get().into());
     let json = [(header::CONTENT_TYPE, "application/json")];

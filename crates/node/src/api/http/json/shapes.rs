@@ -10,7 +10,7 @@ use quorate_crypto::transaction_id;
 use quorate_proof::TrustRoot;
 use quorate_types::effects::effects;
 use quorate_types::operation::StoredValue;
-use quorate_types::{ErrorCode, LedgerTime, TransactionResult, operation};
+use quorate_types::{Epoch, ErrorCode, LedgerTime, TransactionResult, operation};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -371,7 +371,7 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    pub(super) fn of(answer: v1::Outcome, trust: &TrustRoot) -> Result<Self, Problem> {
+    pub(super) fn of(answer: v1::Outcome, trust: &TrustRoot, from_epoch: u64) -> Result<Self, Problem> {
         use v1::outcome::Result as WireResult;
         let txid = hex::encode(&answer.txid);
         let (receipt, is_superseded) = match answer.result {
@@ -388,7 +388,7 @@ impl Outcome {
             None => return Err(ErrorCode::Internal.into()),
         };
         let mut receipt = quorate_api::receipt_from(receipt).map_err(|_| ErrorCode::Internal)?;
-        receipt.handovers = trust.handovers_to(receipt.certificate.epoch);
+        receipt.handovers = trust.handovers_between(Epoch::new(from_epoch), receipt.certificate.epoch);
         let transaction = &receipt.transaction.transaction;
         let decoded = if is_superseded {
             Decoded::because("superseded", ErrorCode::Superseded, None)
