@@ -101,6 +101,11 @@ groups:
         for: 1h
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }}: at the rate of the last 6 hours, the disk is full within a week"}
+      - alert: DiskTooSmall
+        expr: quorate_storage_left_seconds < 2419200
+        for: 1h
+        labels: {severity: warn}
+        annotations: {summary: "{{ $labels.instance }}: at its present growth, the data directory has no room left in {{ $value | humanizeDuration }}"}
       - alert: CertificateExpires
         expr: quorate_api_certificate_left_seconds < 2592000
         labels: {severity: warn}

@@ -39,6 +39,7 @@ HEALTHY = {
     "storage_alarm": "0+0",
     "signer_away": "0+0",
     "storage_free_bytes": "46000-1",
+    "storage_left_seconds": "2419200+0",
     SYNCS % "0.025": "0+995",
     SYNCS % "0.1": "0+1000",
     SYNCS % "+Inf": "0+1000",
@@ -70,6 +71,7 @@ FAULTS = {
     "SignerAway": (60, ONE, {"signer_away": "1+0"}),
     "BlocksDamaged": (900, ONE, {"history_damaged_files": "1+0"}),
     "DiskFillsUp": (3615, ONE, {"storage_free_bytes": "40000-1"}),
+    "DiskTooSmall": (3615, ONE, {"storage_left_seconds": f"2419200-{STEP}"}),
     "CertificateExpires": (15, ONE, {"api_certificate_left_seconds": f"2592000-{STEP}"}),
     "SyncSlow": (315, ONE, {SYNCS % "0.025": "0+980"}),
 }

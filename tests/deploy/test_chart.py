@@ -42,6 +42,12 @@ def test_a_task_stops_only_its_member():
     assert job["template"]["spec"]["containers"][0]["args"] == ["node", "init", "--join"]
 
 
+@pytest.mark.parametrize(("values", "days"), [("{}", None), ("storage: {retainDays: 30}", "30")])
+def test_a_node_keeps_all_blocks_unless_days_are_given(values, days):
+    [node] = render(values)["StatefulSet/trade-bob"]["template"]["spec"]["containers"]
+    assert {one["name"]: one.get("value") for one in node["env"]}.get("QUORATE_STORAGE__RETAIN_DAYS") == days
+
+
 def test_only_the_named_clients_may_reach_the_proxy():
     nodes, proxies = render(PROXY)["NetworkPolicy/trade"]["ingress"]
     assert nodes == {"ports": [{"port": 7238, "protocol": "TCP"}, {"port": 7238, "protocol": "UDP"}]}
@@ -230,6 +236,7 @@ def test_a_release_needs_members():
         ("extraVolumeMounts: [{name: keys, mountPath: /k}]", "has no volume keys"),
         ("extraVolumes: [{name: a}]\nextraVolumeMounts: [{name: a, mountPath: /data/}]", "the chart uses /data"),
         ("storage: {size: 20GB}", "/storage/size"),
+        ("storage: {retainDays: 0}", "/storage/retainDays"),
         ("env: {QUORATE_STORAGE__RETAIN_BLOCKS: 1000000}", "want string"),
         ("env: {QUORATE_API__TLS_CLIENTS: ca.pem}", "no client certificate"),
         ("proxy: {ports: {etcd: 2379}}", "proxy.allowFrom is empty"),

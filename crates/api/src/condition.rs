@@ -4,7 +4,7 @@ use crate::v1;
 
 /// The values of [`v1::Alarm::kind`].
 pub mod alarm {
-    /// The disk is nearly full, or the data directory is too large.
+    /// The disk is nearly full or the data directory too large, now or within weeks.
     pub const DISK_SPACE: &str = "disk-space";
     /// Syncs take too long.
     pub const SLOW_DISK: &str = "slow-disk";

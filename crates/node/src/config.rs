@@ -9,6 +9,7 @@ mod origin;
 pub use names::{nearest, variables};
 pub use origin::Origin;
 use quorate_ledger::tree::TreeSizes;
+use quorate_storage::blocks::Retention;
 use quorate_types::text_file::{self, TextFileError};
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -191,6 +192,9 @@ pub struct StorageSection {
     /// How many blocks to keep below the local checkpoint. By default, the node keeps all blocks.
     /// It removes only whole files of blocks, so it may keep more blocks than requested.
     pub retain_blocks: Option<u64>,
+    /// For how many days of ledger time to keep blocks. If `retain_blocks` is set too, the node keeps
+    /// what either wants.
+    pub retain_days: Option<NonZeroU16>,
     /// The size of a block file in MiB. A file is at most 4 GiB, even if this value is larger.
     pub block_file_mib: NonZeroU16,
     /// The node warns the operator when the data directory exceeds this size in MiB. Exceeding this
@@ -205,7 +209,7 @@ impl Default for StorageSection {
     fn default() -> Self {
         let block_file_mib = NonZeroU16::new(64).expect("64 is not zero");
         let cache_mib = NonZeroU16::new(128).expect("128 is not zero");
-        Self { retain_blocks: None, block_file_mib, max_disk_mib: None, cache_mib }
+        Self { retain_blocks: None, retain_days: None, block_file_mib, max_disk_mib: None, cache_mib }
     }
 }
 
@@ -215,6 +219,10 @@ impl StorageSection {
         // A write hashes all leaves of its row again. Where that is slow, smaller rows repay their memory.
         let row_leaves = if quorate_crypto::lacks_sha_instructions() { 3 } else { usual.row_leaves };
         TreeSizes { cache_bytes: usize::from(self.cache_mib.get()) << 20, row_leaves, ..usual }
+    }
+
+    pub(crate) fn retention(&self) -> Retention {
+        Retention { blocks: self.retain_blocks, days: self.retain_days }
     }
 
     pub(crate) fn block_file_bytes(&self) -> usize {

@@ -9,11 +9,12 @@ use crate::api::waiting::{self, Announcement, Waiting};
 use crate::config::FileConfig;
 use crate::error::NodeError;
 use crate::pipeline::channel::post;
+use crate::pipeline::disk_space::{self, DiskWatch};
 use crate::pipeline::dispatch::Outgoing;
 use crate::pipeline::execution::Stores;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput, StateInput};
+use crate::pipeline::rules;
 use crate::pipeline::shared::Shared;
-use crate::pipeline::{disk_space, rules};
 use crate::signals::notify_started;
 use crate::startup::identity::{Keys, LocalMember};
 use crate::startup::load::{Loaded, Previous, load};
@@ -111,6 +112,7 @@ pub async fn run_with(
     let listener = std::net::TcpListener::bind(listen).map_err(|error| NodeError::Listen(listen, error))?;
     let tls = RenewedTls::load(&config.api)?;
     let log = AccessLog::open(&config.api)?;
+    let disk = Arc::new(DiskWatch::new(config.node.dir.clone(), &config.storage));
     loop {
         let keys = Keys::load_again(&config, known_keys.as_ref())?;
         if known_keys.is_none() {
@@ -150,8 +152,7 @@ pub async fn run_with(
         }
         tokio::spawn(epochs::run(config.clone(), shared.clone()));
         tokio::spawn(certificate::run(tls.clone(), config.clone(), shared.clone()));
-        let max_bytes = config.storage.max_disk_bytes();
-        tokio::spawn(disk_space::run(config.node.dir.clone(), max_bytes, shared.clone()));
+        tokio::spawn(disk_space::run(disk.clone(), shared.clone()));
         let end = tokio::select! {
             () = &mut stop => End::Stop,
             () = shared.ended() => End::Epoch,

@@ -302,7 +302,7 @@ impl Node {
             ledger,
             blocks: &|| Ok(self.disks.blocks.clone()),
             block_file_bytes: BLOCK_FILE_BYTES,
-            retain_blocks: None,
+            retention: Default::default(),
             state: Arc::new(self.disks.state.clone()),
             sizes: TreeSizes::TINY,
             handovers: &Handovers::new(self.disks.handovers.clone(), ledger),

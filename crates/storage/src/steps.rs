@@ -1,7 +1,7 @@
 //! The operations that a running replica performs on its stores. The node's threads and the
 //! simulator's event loop call the same functions, so the simulator tests the production code.
 
-use crate::blocks::{BlockStore, StoredBlock};
+use crate::blocks::{BlockStore, Retention, StoredBlock};
 use crate::disk::Disk;
 use crate::state::StateStore;
 use crate::state::folder::damaged;
@@ -93,12 +93,14 @@ pub fn prune_at_start<D: Disk>(
     blocks: &mut BlockStore<D>,
     store: &StateStore,
     local: Seq,
-    retain: u64,
+    retention: Retention,
 ) -> io::Result<bool> {
+    let Some(retain) = retention.least_blocks() else { return Ok(false) };
+    let old = retention.last_old((blocks.first().previous(), blocks.tip()), |height| blocks.time_of(height))?;
     // The replica asks for no certificates of blocks far below its local checkpoint (M8).
     let certified = blocks.certified().max(local.minus(limits::RECENT_BLOCKS as u64));
     let needed = store.position().unwrap_or(Seq::ZERO).min(local).min(certified);
-    blocks.prune(needed.minus(retain))
+    blocks.prune(needed.minus(retain).min(old))
 }
 
 /// The answer to a peer that asks for blocks.

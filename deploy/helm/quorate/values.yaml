@@ -35,7 +35,7 @@ tls: true
 # A Secret with client.pem. The proxy signs with it, and so do commands in a node's container.
 clientSecret: ""
 
-# Settings of the nodes, such as QUORATE_STORAGE__RETAIN_BLOCKS: "100000". The member's Secret is
+# Settings of the nodes, such as QUORATE_STORAGE__CACHE_MIB: "256". The member's Secret is
 # at /keys, and its volume at /data.
 env: {}
 
@@ -45,8 +45,12 @@ env: {}
 allowFrom: []
 
 storage:
+  # With four members and 5 small writes a second, blocks take 0.45 GB a day, so 20Gi are full within
+  # 48 days. docs/operate/checklist.md has the formula.
   # With a proxy that serves more than http, add twice the sum of its data and its --history-mib.
   size: 20Gi
+  # For how many days a node keeps blocks, with their receipts and topic entries; by default for ever.
+  # retainDays: 30
   # By default the cluster's default class.
   className: ""
 
@@ -55,6 +59,7 @@ backup:
   # When to add the new blocks, as in a CronJob: "17 * * * *".
   schedule: ""
   # Each member gets a volume for its backup; by default of the same size and class as `storage`.
+  # A backup ignores retainDays, so it needs room for all days of the ledger.
   size: ""
   className: ""
   # Or name your own PersistentVolumeClaim, which all members' machines can mount at once.

@@ -1,8 +1,10 @@
 //! Tests what a node does about its own files: it finds damage that no read has met, it prunes
 //! before it writes, and it tells the service manager when another start is of no use.
 
+use super::clocks::SharedClock;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+use std::process::Command;
 use support::harness::{Net, Place, until};
 
 const ALONE: [&str; 5] = ["-n", "1", "--allow-crash-only", "--checkpoint-every", "8"];
@@ -67,6 +69,51 @@ fn a_start_prunes_without_waiting_for_a_checkpoint() {
     net.succeed(&["testnet", "start", "0"]);
     until("the node votes again", || net.status().0);
     assert!(!oldest.exists());
+}
+
+#[test]
+fn a_node_foresees_a_full_disk_and_keeps_its_blocks_for_days() {
+    const DAY: i64 = 86_400;
+    let mut place = Place::new();
+    let clock = SharedClock::preload(&mut place);
+    let net = place.new_testnet(&ALONE);
+    configure(&net, "\n[storage]\nblock-file-mib = 1\n");
+    net.up();
+    let restart_with = |lines: &str| {
+        net.succeed(&["testnet", "kill", "0"]);
+        configure(&net, lines);
+        net.succeed(&["testnet", "start", "0"]);
+        until("the node votes again", || net.status().0);
+    };
+    let pass_a_checkpoint = || {
+        fill(&net, "1", net.status().1["nodes"][0]["executed"].as_u64().unwrap() + 9);
+    };
+    let why = || String::from_utf8(net.run(&["-o", "json", "why"]).stdout).unwrap();
+
+    // The first day brings about 4 MiB of blocks, so 60 MiB last two weeks.
+    fill(&net, &"x".repeat(120_000), 34);
+    clock.set(DAY + 60);
+    let du = Command::new("du").arg("-sm").arg(net.dir().join("node0/data")).output().unwrap();
+    let used: u64 = String::from_utf8(du.stdout).unwrap().split('\t').next().unwrap().parse().unwrap();
+    restart_with(&format!("max-disk-mib = {}\n", used + 60));
+    until("`why` warns", || why().contains("at its present growth"));
+
+    // A leap of the only clock counts as one day.
+    let oldest = files(&net, "blocks", "blk").remove(0);
+    clock.set(400 * DAY);
+    pass_a_checkpoint();
+    restart_with("retain-days = 3\nretain-blocks = 1\n");
+    pass_a_checkpoint();
+    assert!(oldest.exists());
+
+    clock.set(401 * DAY);
+    pass_a_checkpoint();
+    clock.set(402 * DAY);
+    until("the running node removes the first day", || {
+        pass_a_checkpoint();
+        !oldest.exists()
+    });
+    until("no alarm is left", || net.status().1["nodes"][0]["alarms"] == serde_json::json!([]));
 }
 
 #[test]

@@ -7,6 +7,7 @@ use crate::api::health::{SEALED, bad_service, why_not_ready};
 use crate::api::service::Service;
 use crate::diagnostics::metrics::process_usage;
 use crate::diagnostics::names::suspicion_name;
+use crate::pipeline::channel::lock;
 use crate::pipeline::inputs::Explanation;
 use crate::pipeline::shared::{Published, Shared};
 use quorate_api::condition::{alarm, why};
@@ -205,7 +206,8 @@ impl Service {
 
 fn alarms(shared: &Shared, ledger_time_ms: u64) -> Vec<v1::Alarm> {
     let service = (alarm::BAD_SERVICE, bad_service(shared, &shared.status()));
-    [(alarm::DISK_SPACE, shared.disk_alarm()), (alarm::SLOW_DISK, shared.metrics.slow_disk()), service]
+    let space = shared.disk_alarm().or_else(|| lock(&shared.disk_forecast).clone());
+    [(alarm::DISK_SPACE, space), (alarm::SLOW_DISK, shared.metrics.slow_disk()), service]
         .into_iter()
         .map(|(kind, text)| Some(v1::Alarm::new(kind, text?)))
         .chain(shared.history.alarms())

@@ -21,7 +21,7 @@ const KEYS: [(&str, &[&str]); 7] = [
     ("peer", &["listen", "addresses", "gateways", "gateways-trust", "gateways-cert", "gateways-key"]),
     ("log", &["level", "format"]),
     ("threads", &["runtime", "verify"]),
-    ("storage", &["retain-blocks", "block-file-mib", "max-disk-mib", "cache-mib"]),
+    ("storage", &["retain-blocks", "retain-days", "block-file-mib", "max-disk-mib", "cache-mib"]),
     (
         "testnet",
         &["fault-injection", "slow-log-sync-ms", "fail-log-sync-after", "corrupt-key", "fail-contracts"],

@@ -95,6 +95,15 @@ fn all_paths_are_relative_to_the_file() {
 }
 
 #[test]
+fn retention_takes_only_whole_days() {
+    let config = load("", &[("QUORATE_STORAGE__RETAIN_DAYS", "30")]).expect("good");
+    assert_eq!(config.storage.retention(), Retention { blocks: None, days: NonZeroU16::new(30) });
+    for bad in ["0", "-1", "0.5", "\"30d\""] {
+        assert!(load(&format!("[storage]\nretain-days = {bad}"), &[]).is_err(), "{bad}");
+    }
+}
+
+#[test]
 fn a_setting_without_effect_is_named() {
     let unused = |text: &str| load(text, &[]).expect("good").unused_settings("alice").join("\n");
     assert_eq!(unused("[node]\nname = \"alice\"\n[api]\naccess-log = \"log\"\naccess-log-mib = 1"), "");

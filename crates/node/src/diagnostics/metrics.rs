@@ -101,6 +101,7 @@ pub struct Metrics {
     log_flush_records: Histogram,
     storage_bytes: Family<KindLabel, Gauge>,
     storage_free: Gauge,
+    storage_left: Seconds,
     storage_alarm: Gauge,
     signer_away: Gauge,
     signer_microseconds: Gauge,
@@ -189,6 +190,12 @@ impl Metrics {
         let sync_seconds =
             Family::<FileLabel, Histogram>::new_with_constructor(|| exponential(0.000_05, 2.0, 16));
         r.register("storage_fsync_duration_seconds", "duration of syncs", sync_seconds.clone());
+        let storage_left = seconds(
+            r,
+            "storage_left_seconds",
+            "time until the disk is full or max-disk-mib is reached, at the present growth; infinite if never or unknown",
+        );
+        storage_left.set(f64::INFINITY);
         Self {
             view: gauge(r, "consensus_view", "current view"),
             is_primary: gauge(r, "consensus_is_primary", "1 if this node is the primary of its view"),
@@ -293,6 +300,7 @@ impl Metrics {
             ),
             storage_bytes: family!(r, "storage_bytes", "size of the data directory, by kind of file"),
             storage_free: gauge(r, "storage_free_bytes", "free space on the disk of the data directory"),
+            storage_left,
             storage_alarm: gauge(
                 r,
                 "storage_alarm",
@@ -316,7 +324,7 @@ impl Metrics {
             history_missing_blocks: gauge(
                 r,
                 "history_missing_blocks",
-                "blocks that retain-blocks wants, below the first stored one",
+                "blocks that retain-blocks wants or retain-days may want, below the first stored one",
             ),
             last_syncs: LastSyncs::default(),
             peer_connected: family!(r, "peer_connected", "1 if the peer is connected"),
@@ -393,6 +401,11 @@ impl Metrics {
             self.storage_bytes.get_or_create(&KindLabel { kind }).set(signed(bytes));
         }
         self.storage_free.set(signed(free));
+    }
+
+    /// Sets the time until the data directory has no room left. `None` means never.
+    pub(crate) fn disk_left(&self, left: Option<Duration>) {
+        self.storage_left.set(left.map_or(f64::INFINITY, |left| left.as_secs_f64()));
     }
 
     pub(crate) fn state_written(&self, bytes: u64) {

@@ -91,6 +91,7 @@ impl Drop for Checkpoints {
 /// `BlockStore::seal`). Call this after the state at height `durable` has been stored.
 fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
     let (status, held) = (shared.status(), lock(&shared.block_holds).lowest(Instant::now()));
+    let held = held.min(shared.history.last_old());
     let pruned = shared.with_blocks(|blocks| {
         steps::retire_blocks(blocks, &status, durable, (retain, held))
             .map(|removed| (removed, blocks.first()))

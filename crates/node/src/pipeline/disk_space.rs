@@ -1,13 +1,22 @@
 //! Measures the data directory and the free space of its disk. A full disk terminates the node
 //! (D3), so the node warns operators before space runs out.
 
+mod forecast;
+
+use crate::config::StorageSection;
+use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
+use forecast::{DailyLows, Forecast};
+use quorate_storage::blocks::{Growth, Retention};
+use quorate_system::wall_ms;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 const MEASURE_INTERVAL: Duration = Duration::from_secs(20);
+/// How often the node asks the block store for its growth.
+const GROWTH_INTERVAL: Duration = Duration::from_secs(600);
 /// The node warns the operator when free space falls below this threshold. On a disk smaller than
 /// 20 GiB, the threshold is a twentieth of the disk's size.
 const MIN_FREE_BYTES: u64 = 1 << 30;
@@ -56,13 +65,13 @@ impl DiskSpace {
         let place = directory.display();
         if self.free < MIN_FREE_BYTES.min(self.disk / 20) {
             return Some(format!(
-                "{} are left on the disk of {place}, and a full disk stops this node: make room, or lower storage.retain-blocks",
+                "{} are left on the disk of {place}, and a full disk stops this node: make room, or lower storage.retain-days or retain-blocks",
                 in_mib(self.free)
             ));
         }
         let max_bytes = max_bytes.filter(|max_bytes| used > *max_bytes)?;
         Some(format!(
-            "{place} takes {}, more than storage.max-disk-mib allows ({}): lower storage.retain-blocks, or raise this limit",
+            "{place} takes {}, more than storage.max-disk-mib allows ({}): lower storage.retain-days or retain-blocks, or raise this limit",
             in_mib(used),
             in_mib(max_bytes)
         ))
@@ -105,8 +114,40 @@ fn bytes_below(path: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
+/// What the measurements keep from one epoch to the next.
+pub(crate) struct DiskWatch {
+    directory: PathBuf,
+    max_bytes: Option<u64>,
+    retention: Retention,
+    began: Instant,
+    lows: Mutex<DailyLows>,
+}
+
+impl DiskWatch {
+    pub(crate) fn new(directory: PathBuf, section: &StorageSection) -> Self {
+        let (max_bytes, retention) = (section.max_disk_bytes(), section.retention());
+        Self { directory, max_bytes, retention, began: Instant::now(), lows: Mutex::default() }
+    }
+
+    /// Notes `space`, and foresees when the disk is full or the directory exceeds its limit.
+    fn forecast(&self, space: &DiskSpace, blocks: Option<Growth>) -> Option<Forecast> {
+        let [(_, log), (_, of_blocks), (_, state), (_, other)] = space.used;
+        let (others, mut lows) = (log + state + other, lock(&self.lows));
+        lows.note(self.began.elapsed(), others);
+        let allowed = self.max_bytes.map_or(u64::MAX, |most| most.saturating_sub(others + of_blocks));
+        Forecast::new(space.free.min(allowed), (blocks, self.retention), lows.bytes_a_day())
+    }
+}
+
+/// The growth of the blocks. Other threads see to a store that cannot be read.
+async fn growth_of_blocks(shared: Arc<Shared>) -> Option<Growth> {
+    let read = move || shared.with_blocks(|blocks| blocks.growth(wall_ms())).ok()?.ok()?;
+    tokio::task::spawn_blocking(read).await.ok()?
+}
+
 /// Measures disk usage periodically until the epoch ends or the node stops.
-pub(crate) async fn run(directory: PathBuf, max_bytes: Option<u64>, shared: Arc<Shared>) {
+pub(crate) async fn run(watch: Arc<DiskWatch>, shared: Arc<Shared>) {
+    let (mut growth, mut next_growth) = (None, Instant::now());
     let mut ended = std::pin::pin!(shared.ended());
     let mut ticks = tokio::time::interval(MEASURE_INTERVAL);
     let mut was_slow = false;
@@ -120,14 +161,19 @@ pub(crate) async fn run(directory: PathBuf, max_bytes: Option<u64>, shared: Arc<
             tracing::warn!(event = "disk_slow", "{slow}");
         }
         was_slow = slow.is_some();
-        let measured_directory = directory.clone();
+        if Instant::now() >= next_growth {
+            growth = growth_of_blocks(shared.clone()).await;
+            next_growth = Instant::now() + GROWTH_INTERVAL;
+        }
+        let measured_directory = watch.directory.clone();
         let measured = tokio::task::spawn_blocking(move || DiskSpace::measure(&measured_directory)).await;
         match measured {
             Ok(Ok(space)) => {
                 shared.metrics.disk_space(space.used, space.free);
-                let alarm = space.alarm(max_bytes, &directory);
+                let alarm = space.alarm(watch.max_bytes, &watch.directory);
                 shared.metrics.disk_alarm(alarm.is_some());
                 log_alarm(&shared, alarm);
+                publish_forecast(&shared, watch.forecast(&space, growth));
             }
             Ok(Err(error)) => {
                 tracing::warn!(event = "room_unknown", %error, "cannot measure the data directory: {error}");
@@ -144,6 +190,16 @@ fn log_alarm(shared: &Shared, alarm: Option<String>) {
         (None, Some(alarm)) => tracing::warn!(event = "disk_alarm", "{alarm}"),
         (Some(_), None) => tracing::info!(event = "disk_alarm_over", "there is room on the disk again"),
         _ => {}
+    }
+}
+
+/// Writes to the log only when the warning appears.
+fn publish_forecast(shared: &Shared, forecast: Option<Forecast>) {
+    shared.metrics.disk_left(forecast.map(|forecast| forecast.left));
+    let warning = forecast.and_then(Forecast::warning);
+    let before = std::mem::replace(&mut *lock(&shared.disk_forecast), warning.clone());
+    if let (None, Some(warning)) = (before, warning) {
+        tracing::warn!(event = "disk_too_small", "{warning}");
     }
 }
 

@@ -13,6 +13,7 @@ use crate::pipeline::shared::Shared;
 use quorate_api::condition::alarm;
 use quorate_api::v1::Alarm;
 use quorate_network::Network;
+use quorate_storage::blocks::Retention;
 use quorate_types::{BlockCertificate, ReplicaId, Seq};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -61,6 +62,7 @@ struct Mail {
     unasked: BTreeSet<ReplicaId>,
     /// The first block of the store, when the keeper last looked.
     first: Seq,
+    last_old: Seq,
 }
 
 impl History {
@@ -81,6 +83,11 @@ impl History {
     /// The oldest block that this replica has.
     pub(crate) fn first_block(&self) -> Seq {
         lock(&self.mail).first
+    }
+
+    /// The highest block that `retain-days` is known not to want.
+    pub(crate) fn last_old(&self) -> Seq {
+        lock(&self.mail).last_old
     }
 
     /// Reports that a read has found damage.
@@ -148,7 +155,7 @@ impl HistoryThreads {
     pub(crate) fn start(
         shared: &Arc<Shared>,
         (network, core): (&Network, &Sender<CoreInput>),
-        retain_blocks: Option<u64>,
+        retention: Retention,
         stable: Option<BlockCertificate>,
     ) -> Self {
         let spawn = |name: &str, body: Box<dyn FnOnce() + Send>| {
@@ -158,7 +165,7 @@ impl HistoryThreads {
         let keeper = keeper::HistoryKeeper::new(
             shared.clone(),
             (network.clone(), core.clone()),
-            retain_blocks,
+            retention,
             stable,
         );
         let (served, network) = (shared.clone(), network.clone());

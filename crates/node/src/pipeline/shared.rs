@@ -124,6 +124,8 @@ pub(crate) struct Shared {
     pub(super) primary_clock: ClockAlarm,
     pub(crate) started: Instant,
     disk_alarm: Mutex<Option<String>>,
+    /// The warning that the disk will be full within weeks. Unlike the alarm, it pauses no repair.
+    pub(crate) disk_forecast: Mutex<Option<String>>,
     /// The latest panic in application code during this run. Such a panic fails only the
     /// transaction that caused it.
     application_panic: Mutex<Option<v1::ApplicationPanic>>,
@@ -178,6 +180,7 @@ impl Shared {
             primary_clock: ClockAlarm::default(),
             started: Instant::now(),
             disk_alarm: Mutex::new(None),
+            disk_forecast: Mutex::new(None),
             application_panic: Mutex::new(None),
             published: Mutex::new(parts.published),
             next_client: AtomicU64::new(1),

@@ -46,8 +46,9 @@ pub(crate) fn open(
     log: (&mut SegmentedLog<LogDisk>, &mut Vec<Record>),
 ) -> Result<Stores, NodeError> {
     let blocks = directory.blocks();
-    // A node on a full disk must make room before it writes.
-    if let Some(retain) = section.retain_blocks {
+    // A node on a full disk must make room before it writes. The age of blocks that are set aside is
+    // known only once the store reaches back to them.
+    if let (Some(retain), None) = (section.retain_blocks, section.retain_days) {
         let wanted = recovery::local_checkpoint_in(log.1).minus(retain);
         let kept = RealDisk::open(&blocks).and_then(|disk| KeptBlocks::open(disk, ledger, None));
         kept.map_or(Ok(()), |mut kept| kept.remove_below(wanted)).map_err(NodeError::Disk)?;
@@ -58,7 +59,7 @@ pub(crate) fn open(
         ledger,
         blocks: &|| RealDisk::open(&blocks),
         block_file_bytes: section.block_file_bytes(),
-        retain_blocks: section.retain_blocks,
+        retention: section.retention(),
         state: Arc::new(directory.state().and_then(|path| RealDisk::open(&path)).map_err(NodeError::Disk)?),
         sizes: section.tree_sizes(),
         handovers,

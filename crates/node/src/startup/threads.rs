@@ -149,7 +149,7 @@ pub(crate) fn start(
     };
     let core_thread = spawn("core", move || core_thread.run(first));
     let history =
-        HistoryThreads::start(&shared, (&links.network, &core), config.storage.retain_blocks, stable);
+        HistoryThreads::start(&shared, (&links.network, &core), config.storage.retention(), stable);
     let state_thread = spawn_state_server(&shared, state_inputs, &core, history);
     let handles = Handles { shared, verify, core, state_server };
     let inbound = spawn_inbound(&handles, peers.events, links, caps);
@@ -272,7 +272,7 @@ fn spawn_execution(
     core: &Sender<CoreInput>,
 ) -> JoinHandle<Option<Stores>> {
     let (shared, core) = (shared.clone(), core.clone());
-    let retain_blocks = config.storage.retain_blocks;
+    let retain_blocks = config.storage.retention().least_blocks();
     if config.testnet.fail_contracts {
         machine.break_engine();
     }

@@ -37,7 +37,7 @@ enum Missing {
     Future(Revision),
     #[error(
         "No block that the replicas still have made this revision: they have pruned it, or a reopening \
-         has skipped it. Fetch receipts sooner, or raise retain-blocks."
+         has skipped it. Fetch receipts sooner, or raise retain-days or retain-blocks."
     )]
     Gone,
     #[error("The proxy has not found the revision's block yet. Ask again, and it goes on searching.")]

@@ -359,7 +359,7 @@ fn o6_a_replica_starts_from_stores_whose_beginning_was_interrupted_anywhere() {
                     ledger,
                     blocks: &|| Ok(disks.blocks.clone()),
                     block_file_bytes: 2_000,
-                    retain_blocks: None,
+                    retention: Default::default(),
                     state: Arc::new(disks.state.clone()),
                     sizes: TreeSizes::TINY,
                     handovers: &Handovers::new(disks.handovers.clone(), ledger),

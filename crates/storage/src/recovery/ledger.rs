@@ -6,7 +6,7 @@ use super::{
     stable_checkpoint_in,
 };
 use crate::blocks::audit::newest_height;
-use crate::blocks::{self, BlockStore, Disputed, has_base, remove_places, replace_damaged_dispute};
+use crate::blocks::{self, BlockStore, Disputed, Retention, has_base, remove_places, replace_damaged_dispute};
 use crate::disk::{Disk, SharedDisk};
 use crate::handovers::Handovers;
 use crate::index::stored_entries;
@@ -32,8 +32,8 @@ pub struct LedgerSource<'a, D> {
     /// Opens the folder of the blocks.
     pub blocks: &'a dyn Fn() -> io::Result<D>,
     pub block_file_bytes: usize,
-    /// How many blocks to keep below the stored state. `None` removes no block.
-    pub retain_blocks: Option<u64>,
+    /// Which blocks to keep below the stored state.
+    pub retention: Retention,
     pub state: Arc<dyn SharedDisk>,
     pub sizes: TreeSizes,
     pub handovers: &'a Handovers<D>,
@@ -218,8 +218,7 @@ impl<D: Disk> LedgerSource<'_, D> {
         let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;
         // Damage in the block that would become the base only puts the pruning off.
-        if let Some(retain) = self.retain_blocks
-            && let Err(error) = prune_at_start(&mut blocks, &state, local_checkpoint_in(records), retain)
+        if let Err(error) = prune_at_start(&mut blocks, &state, local_checkpoint_in(records), self.retention)
             && !is_damage(&error)
         {
             return Err(error.into());

@@ -73,7 +73,8 @@ env:
 {{- /* A container with the files of a node. Takes the same list as its pod. */}}
 {{- define "quorate.node" -}}
 {{- $root := first . }}
-{{- $env := dict "QUORATE_CONFIG" "/config/quorate.toml" "QUORATE_DAMAGED_STORE_EXIT" "9" -}}
+{{- $env := dict "QUORATE_CONFIG" "/config/quorate.toml" "QUORATE_DAMAGED_STORE_EXIT" "9" }}
+{{- with $root.Values.storage.retainDays }}{{ $_ := set $env "QUORATE_STORAGE__RETAIN_DAYS" (toString .) }}{{ end -}}
 {{ include "quorate.container" (list $root (mergeOverwrite $env ($root.Values.env | default dict))) }}
 resources: {{ toJson $root.Values.resources }}
 {{ include "quorate.mounts" . }}

@@ -15,7 +15,7 @@ const LISTED_FILES: usize = 4;
 pub(super) struct Gap {
     /// The numbers of the damaged block files.
     pub(super) damaged: Vec<u64>,
-    /// The lowest block that `retain-blocks` wants.
+    /// The lowest block that `retain-blocks` wants, or that `retain-days` may want.
     pub(super) wanted: Seq,
     /// The first block of the store.
     pub(super) first: Seq,

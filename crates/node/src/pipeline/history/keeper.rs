@@ -16,7 +16,7 @@ use crate::pipeline::shared::Shared;
 use quorate_crypto::header_hash;
 use quorate_network::Network;
 use quorate_pbft::Phase;
-use quorate_storage::blocks::{self, Extended, Keeper, Mended, OldBlock, Wanted};
+use quorate_storage::blocks::{self, Extended, Keeper, Mended, OldBlock, Retention, Wanted};
 use quorate_storage::index::stored_entries;
 use quorate_storage::state::is_damage;
 use quorate_storage::{BlockStore, Handovers, RealDisk, StoredBlock};
@@ -44,6 +44,8 @@ const MIN_FREE_BYTES: u64 = 2 * BYTES_PER_SECOND as u64;
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the thread looks whether the core can take more of the blocks that were set aside.
 const SUPPLY_INTERVAL: Duration = Duration::from_millis(10);
+/// After how much ledger time the thread looks again which blocks `retain-days` wants.
+const AGEING_MS: u64 = 600_000;
 
 pub(super) struct HistoryKeeper {
     shared: Arc<Shared>,
@@ -55,7 +57,9 @@ pub(super) struct HistoryKeeper {
     entries: old_entries::EntriesSchedule,
     /// The peers whose history has not been compared with the own one since they connected.
     uncompared: BTreeSet<ReplicaId>,
-    retain_blocks: Option<u64>,
+    retention: Retention,
+    /// The first block and the period of ledger time for which the last old block was found.
+    aged: Option<(Seq, u64)>,
     gap: Gap,
     looked: Instant,
     /// The first block at the time when no other member had the block before it.
@@ -86,7 +90,7 @@ impl HistoryKeeper {
     pub(super) fn new(
         shared: Arc<Shared>,
         (network, core): (Network, Sender<CoreInput>),
-        retain_blocks: Option<u64>,
+        retention: Retention,
         stable: Option<BlockCertificate>,
     ) -> Self {
         let now = Instant::now();
@@ -98,7 +102,8 @@ impl HistoryKeeper {
             own: Default::default(),
             entries: Default::default(),
             uncompared: BTreeSet::new(),
-            retain_blocks,
+            retention,
+            aged: None,
             gap: Gap::default(),
             looked: now,
             gone_below: None,
@@ -184,7 +189,8 @@ impl HistoryKeeper {
                 "block file {file} is damaged: this replica keeps its good blocks, and fetches the others from its peers"
             );
         }
-        let retained = self.retain_blocks.map_or(Seq::ZERO, |retain| tip.minus(retain));
+        let retained = self.retention.least_blocks().map_or(Seq::ZERO, |retain| tip.minus(retain));
+        let retained = retained.min(self.find_last_old(first, tip)?);
         let wanted = retained.max(self.shared.opening().unwrap_or_default()).next();
         (self.gap, self.looked) = (Gap { damaged, wanted, first }, Instant::now());
         self.shared.metrics.history_gap(self.gap.damaged.len(), self.gap.missing());
@@ -193,6 +199,21 @@ impl HistoryKeeper {
         mail.kept_ahead = kept_ahead;
         (mail.alarm, mail.first) = (self.gap.alarm(self.gone_below == Some(first)), first);
         Ok(())
+    }
+
+    /// Finds and publishes the highest block that `retain-days` does not want. Locks the store for one
+    /// read at a time, so that execution goes on.
+    fn find_last_old(&mut self, first: Seq, tip: Seq) -> io::Result<Seq> {
+        let (retention, aged, mut old) = (self.retention, self.aged, self.shared.history.last_old());
+        let mut time_of = |height: Seq| self.with_store(|blocks| blocks.time_of(height));
+        let time = if retention.days.is_some() { time_of(tip)? } else { None };
+        let period = time.map(|time| (first, time / AGEING_MS));
+        if period.is_none() || period != aged {
+            old = old.max(retention.last_old((first.previous(), tip), time_of)?);
+        }
+        self.aged = period;
+        lock(&self.shared.history.mail).last_old = old;
+        Ok(old)
     }
 
     /// Runs `work` with its own handle on the directory of the blocks, at `rate` bytes a second.

@@ -91,7 +91,7 @@ impl Replica {
             ledger,
             blocks: &|| Ok(self.disks.blocks.clone()),
             block_file_bytes: 2_000,
-            retain_blocks,
+            retention: Retention { blocks: retain_blocks, days: None },
             state: Arc::new(self.disks.state.clone()),
             sizes: TreeSizes::TINY,
             handovers: &Handovers::new(self.disks.handovers.clone(), ledger),
