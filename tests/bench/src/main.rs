@@ -1,10 +1,12 @@
 //! Measures testnets of real processes on this machine. `quorate verify` checks every ledger
 //! afterwards.
 
+mod age;
 mod attack;
 mod clients;
 mod contents;
 mod contracts;
+mod copying;
 mod elect;
 mod failover;
 mod functions;
@@ -12,6 +14,7 @@ mod hot;
 mod import;
 mod keys;
 mod net;
+mod old_ledger;
 mod peers;
 mod plot;
 mod processes;
@@ -131,6 +134,12 @@ enum Command {
     /// Fill ledgers with keys, and measure the costs that may grow with the number of keys: memory,
     /// startup, membership changes, checkpoints, backups, key listings and state transfer
     Size(size::Plan),
+    /// Measure the costs that may grow with the number of blocks: starts, repairs, a new member, backups,
+    /// a reopening and a client's first calls. Fail if a restore of the last ledger takes over three times
+    /// as long as copying and hashing its files
+    Age(age::Plan),
+    /// Give a new testnet a long ledger of small blocks, such as `age` measures
+    OldLedger(old_ledger::Plan),
     /// Compare the throughput of writes to random keys in ledgers with few and with many keys
     Keys(keys::Plan),
     /// Import files with few and with many keys. Fail if the command's memory grows
@@ -245,6 +254,12 @@ fn measure(options: &Options) -> Result<(), String> {
             ("wide", text)
         }
         Command::Size(plan) => ("size", size::run(&program(options)?, plan)?),
+        Command::Age(plan) => {
+            let text;
+            (text, broken) = age::run(&program(options)?, plan)?;
+            ("age", text)
+        }
+        Command::OldLedger(plan) => return old_ledger::run(plan),
         Command::Keys(plan) => ("keys", keys::run(&program(options)?, plan)?),
         Command::Import(plan) => {
             let text;

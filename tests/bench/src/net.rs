@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::cell::Cell;
 use std::fmt;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -85,6 +85,22 @@ pub(crate) fn is_ready(api: SocketAddr) -> bool {
     ready
 }
 
+/// The last block that the replica at `api` has executed, if it answers.
+pub(crate) fn executed(api: SocketAddr) -> Option<u64> {
+    let metrics = get(api, "/metrics", Duration::from_secs(1)).ok()?;
+    let line = metrics.lines().find(|line| line.starts_with("quorate_consensus_sequence_executed"))?;
+    line.rsplit(' ').next()?.parse().ok()
+}
+
+/// Returns `count` loopback addresses whose ports were free during the call.
+pub(crate) fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
+    // Keep every socket open until all ports are chosen, so that the system cannot assign the same
+    // port twice.
+    let held = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<Vec<_>, _>>();
+    let held = held.map_err(|why| why.to_string())?;
+    held.iter().map(|socket| socket.local_addr().map_err(|why| why.to_string())).collect()
+}
+
 /// A testnet in a temporary directory. Its replicas stop when this value is dropped. They also stop
 /// if this process dies before it can drop the value.
 pub(crate) struct Net<'p> {
@@ -136,9 +152,14 @@ impl Net<'_> {
     /// the supervisor that normally runs the testnet's replicas, so the supervisor does not know
     /// about the child.
     pub(crate) fn spawn_member(&self, member: usize) -> Result<Running, String> {
-        let log = std::fs::File::options().append(true).open(self.path(member, "node.log"));
+        self.spawn_node(&self.path(member, ""))
+    }
+
+    /// Like [`Net::spawn_member`], for the node in any `folder`.
+    pub(crate) fn spawn_node(&self, folder: &Path) -> Result<Running, String> {
+        let log = std::fs::File::options().create(true).append(true).open(folder.join("node.log"));
         let mut command = self.command(&["node", "run", "--with-parent", &std::process::id().to_string()]);
-        command.arg("--dir").arg(self.path(member, ""));
+        command.arg("--dir").arg(folder);
         command.stdout(Stdio::null()).stderr(log.map_err(|why| why.to_string())?);
         command.spawn().map(Running).map_err(|why| why.to_string())
     }

@@ -39,6 +39,35 @@ fn everything_that_may_grow_is_measured_and_checked() {
 }
 
 #[test]
+fn a_written_old_ledger_verifies_and_goes_on() {
+    let program = quorate();
+    let net = net::Net::with(&program, 4, &["--checkpoint-every", "8"]).unwrap();
+    let write = |blocks: &str| {
+        let dir = net.place.path().to_str().unwrap();
+        measure(&Options::parse_from(["bench", "old-ledger", dir, "--blocks", blocks, "--epochs", "6"]))
+    };
+    assert!(write("40").unwrap_err().contains("40 blocks are too few for 6 epochs"));
+    write("300").unwrap();
+    assert!(write("300").unwrap_err().contains("node0 has a ledger already"));
+    assert_eq!(net.verify(3, &["--replay"]).unwrap()["blocks"], 304);
+    net.run(&["testnet", "up", ".", "--detach"]).unwrap();
+    net.run(&["--timeout", "60s", "kv", "put", "one", "more"]).unwrap();
+    net.settle(&[0, 1, 2, 3]).unwrap();
+    assert_eq!(net.statuses("epoch").unwrap(), [Some(5); 4]);
+    assert_eq!(net.logged(&["damaged", "disputed"]), "");
+}
+
+#[test]
+fn every_way_back_is_measured_on_an_old_ledger() {
+    let line = "bench age --blocks 200 --epochs 3 --checkpoint-every 8 --step-seconds 120";
+    let Command::Age(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
+    let (table, _) = age::run(&quorate(), &plan).unwrap();
+    println!("{table}");
+    assert_eq!(table.matches(" votes |").count(), 7, "{table}");
+    assert!(row(&table, "200 blocks take").contains("A restore takes") && !table.contains("NaN"), "{table}");
+}
+
+#[test]
 fn imports_of_few_and_many_keys_are_compared() {
     let line = "bench import --keys 10,100 --runs 1";
     let Command::Import(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };

@@ -4,9 +4,10 @@
 //! every transaction against every subscription. So all clients broadcast through one connection,
 //! and one task follows the blocks and wakes each client whose transaction has been executed.
 
-use super::programs::{free_addresses, output, spawn};
+use super::programs::{output, spawn};
 use super::relay;
 use super::rpc::{self, Answers, Requests};
+use crate::net::free_addresses;
 use crate::processes::{Guard, Running};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;

@@ -1,7 +1,8 @@
 //! Runs a cluster of etcd nodes on loopback, and calls it, or anything that speaks its protocol, over gRPC.
 
-use super::programs::{free_addresses, spawn};
+use super::programs::spawn;
 use super::relay;
+use crate::net::free_addresses;
 use crate::processes::{Guard, Running};
 use prost::Message;
 use std::net::SocketAddr;

@@ -1,7 +1,6 @@
 //! Finds the programs of the compared systems, and starts their processes.
 
 use crate::processes::Running;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -97,13 +96,4 @@ pub(super) fn spawn(
     arguments(&mut command);
     command.stdout(log.try_clone().map_err(|why| why.to_string())?).stderr(log);
     command.spawn().map(Running).map_err(|why| format!("setpriv (of util-linux): {why}"))
-}
-
-/// Returns `count` loopback addresses whose ports were free during the call.
-pub(super) fn free_addresses(count: usize) -> Result<Vec<SocketAddr>, String> {
-    // Keep every socket open until all ports are chosen, so that the system cannot assign the same
-    // port twice.
-    let held = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<Vec<_>, _>>();
-    let held = held.map_err(|why| why.to_string())?;
-    held.iter().map(|socket| socket.local_addr().map_err(|why| why.to_string())).collect()
 }
