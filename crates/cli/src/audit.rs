@@ -10,6 +10,7 @@ mod state;
 
 pub use crate::ledger_files::{AuditError, Cause};
 pub use opening::Opening;
+pub(crate) use opening::begin_audit;
 pub use removed::Removed;
 pub use report::Report;
 pub use state::StoredState;

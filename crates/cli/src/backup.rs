@@ -1,14 +1,16 @@
-//! Chooses the blocks and the checkpoint for a backup, and checks that a backup can restore a node.
-//! `quorate_storage::backup` writes the files, and `quorate_node::init_from_backup` restores from them.
+//! Chooses the blocks and the checkpoint for a backup, and restores a node from a backup.
+//! `quorate_storage::backup` writes the files.
 
 mod blocks;
 mod error;
 mod restorable;
+mod restoring;
 mod state;
 
 pub(crate) use blocks::Copying;
 pub(crate) use error::Error;
 pub(crate) use restorable::check_state;
+pub(crate) use restoring::restore;
 
 use crate::ledger_files::{AuditError, LedgerFiles};
 use blocks::Source;

@@ -68,9 +68,12 @@ pub enum BackupError {
     /// The source and the backup have different blocks at this height.
     #[error("the node and the backup have two histories: their blocks {0} differ")]
     OtherHistory(Seq),
-    /// A certificate of the source is not valid, or names another block.
+    /// A certificate of the source is not valid, or no chain of hashes leads from it to a block.
     #[error("{0}")]
     Unsigned(String),
+    /// The topic entries that a reopened ledger has inherited are damaged or wrong.
+    #[error("{0}")]
+    OldEntries(io::Error),
     /// The state to be stored comes from a block that the backup has not copied yet.
     #[error("the blocks end at {tip}, but the state is from block {state}")]
     Short {

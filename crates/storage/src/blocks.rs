@@ -1,10 +1,12 @@
 //! The block store: executed blocks with their results and certificates. A replica syncs the store
 //! once per checkpoint (D1, K1).
 
+mod ages;
 mod aside;
 pub mod audit;
 mod base;
 mod beginnings;
+mod copying;
 mod dispute;
 mod draft;
 mod extending;
@@ -36,10 +38,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Mutex;
 
+pub use ages::{DAY_MS, Growth, Retention};
 pub use aside::set_aside;
 pub(crate) use aside::{is_being_set_aside, sets_among};
 pub use base::{Base, read_base};
 pub use beginnings::ProvenHeader;
+pub(crate) use copying::CopyError;
 pub use dispute::Disputed;
 pub(crate) use dispute::{abstain_up_to, read_disputed, replace_damaged_dispute};
 pub(crate) use draft::finish as finish_drafts;
@@ -394,6 +398,15 @@ impl<D: Disk> BlockStore<D> {
             self.closed.push_back(self.end());
             (self.file, self.offset) = (self.file + 1, 0);
         }
+        let mut frame = Vec::with_capacity(quorate_codec::encoded_len(entry) + OVERHEAD);
+        let (binding, mark) = (FrameBinding::new(self.ledger, self.file), Position::default());
+        binding.write_with(self.offset, mark, &mut frame, |out| quorate_codec::encode_into(entry, out));
+        let place = FrameLocation::new(self.file, self.offset, frame.len());
+        self.write_frames(&frame).map(|()| place)
+    }
+
+    /// Appends `frames`, which must be valid at the end of the current file.
+    fn write_frames(&mut self, frames: &[u8]) -> io::Result<()> {
         let name = name_of(self.file);
         if self.offset == 0 {
             match self.disk.create(&name, 0) {
@@ -401,16 +414,12 @@ impl<D: Disk> BlockStore<D> {
                 _ => self.directory_dirty = true,
             }
         }
-        let mut frame = Vec::with_capacity(quorate_codec::encoded_len(entry) + OVERHEAD);
-        let (binding, mark) = (FrameBinding::new(self.ledger, self.file), Position::default());
-        binding.write_with(self.offset, mark, &mut frame, |out| quorate_codec::encode_into(entry, out));
-        self.disk.write_at(&name, self.offset as u64, &frame)?;
-        let place = FrameLocation::new(self.file, self.offset, frame.len());
-        self.offset += frame.len();
+        self.disk.write_at(&name, self.offset as u64, frames)?;
+        self.offset += frames.len();
         if self.dirty.last() != Some(&self.file) {
             self.dirty.push(self.file);
         }
-        Ok(place)
+        Ok(())
     }
 
     /// Appends the next block, which is durable after the next [`BlockStore::sync`].
@@ -542,6 +551,8 @@ impl<D: Disk> BlockStore<D> {
     }
 }
 
+#[cfg(test)]
+mod formula_tests;
 #[cfg(test)]
 mod repair_tests;
 #[cfg(test)]

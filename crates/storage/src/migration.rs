@@ -231,6 +231,9 @@ pub fn downgrade(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), 
         export(directory, ledger).map_err(failed)?;
         unsalt_log(directory, ledger)?;
         directory.set_has_state_store(false)?;
+    } else {
+        // A restore writes `*.places` files, which an older program would not keep up to date.
+        RealDisk::open(&directory.blocks()).and_then(|mut disk| remove_places(&mut disk)).map_err(failed)?;
     }
     unless_missing(std::fs::remove_dir_all(path.join(STATE_FOLDER))).map_err(failed)
 }

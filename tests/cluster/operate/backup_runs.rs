@@ -1,6 +1,13 @@
-//! Checks what one run of `backup create` reads, and what damage on either side does to it.
+//! Checks what one run of `backup create` reads, what damage on either side does to it, and what a
+//! forger gets past a restore.
 
 use crate::operate::reopened::start;
+use quorate_storage::backup::Backup;
+use quorate_storage::blocks::Entry;
+use quorate_storage::blocks::audit::read_entries;
+use quorate_storage::state::{OpenedState, open_state};
+use quorate_storage::{BlockStore, RealDisk};
+use quorate_types::{LedgerId, TransactionResult};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use support::harness::{Net, Place, copy, until};
@@ -125,4 +132,72 @@ fn old_damage_stops_no_backup_and_no_damage_passes_for_whole() {
     flip(&net.dir().join("copy/state.redb"), &hex::decode(old["txid"].as_str().unwrap()).unwrap());
     assert_eq!(net.fail(&["backup", "verify", "copy"], 6)["code"], "Q0603");
     assert_eq!(net.fail(&CREATE, 6)["code"], "Q0603");
+}
+
+/// Writes the block files of `backup` again, with valid checksums, after `forge` has seen each entry.
+fn forge_blocks(backup: &Path, ledger: LedgerId, forge: impl Fn(&mut Entry)) {
+    let (folder, mut entries) = (backup.join("blocks"), Vec::new());
+    let read = read_entries(&RealDisk::open(&folder).unwrap(), ledger, |entry, _| {
+        entries.push(entry);
+        true
+    });
+    read.unwrap();
+    std::fs::remove_dir_all(&folder).and_then(|()| std::fs::create_dir(&folder)).unwrap();
+    let mut blocks = BlockStore::open(RealDisk::open(&folder).unwrap(), ledger).unwrap();
+    for mut entry in entries {
+        forge(&mut entry);
+        match entry {
+            Entry::Block(stored) => blocks.append(stored).unwrap(),
+            Entry::Certificate(certificate) => blocks.append_certificate(certificate).unwrap(),
+        }
+    }
+}
+
+#[test]
+fn a_restore_refuses_forged_blocks_and_states_and_leaves_old_signatures_to_verify() {
+    let place = Place::new();
+    let net = sole_member(&place);
+    let first = net.json(&["kv", "put", "a", "1"])["height"].as_u64().unwrap();
+    (0..2).for_each(|_| _ = five_blocks(&net, "1"));
+    let made = net.json(&CREATE);
+    net.succeed(&["testnet", "down"]);
+    net.succeed(&["node", "set-aside", "--dir", "node0"]);
+    let ledger = LedgerId(hex::decode(made["ledger"].as_str().unwrap()).unwrap().try_into().unwrap());
+    let copied = |name: &str| {
+        copy(&net.dir().join("copy"), &net.dir().join(name));
+        net.dir().join(name)
+    };
+    for (name, height) in [("old", first), ("newest", made["height"].as_u64().unwrap())] {
+        forge_blocks(&copied(name), ledger, |entry| match entry {
+            Entry::Certificate(signed) if signed.height.get() == height => signed.signatures.clear(),
+            _ => {}
+        });
+    }
+    forge_blocks(&copied("output"), ledger, |entry| match entry {
+        Entry::Block(stored) if stored.block.header.height.get() == first => {
+            stored.results[0] = TransactionResult::Committed { output: b"forged".to_vec() };
+        }
+        _ => {}
+    });
+    let folder = copied("state");
+    let proof = match open_state(&folder, ledger).unwrap() {
+        OpenedState::Open(state) => state.proof().cloned().unwrap(),
+        other => panic!("{other:?}"),
+    };
+    let mut backup = Backup::open(&folder, ledger).unwrap();
+    let mut state = backup.begin_state().unwrap();
+    state.add([(b"key".to_vec(), b"forged".to_vec())]).unwrap();
+    backup.finish(state, proof.certificate.header, proof.certificate).unwrap();
+    drop(backup);
+
+    for (name, why) in [("newest", "certificate"), ("output", "results"), ("state", "state")] {
+        let refused = net.fail(&["backup", "restore", name, "--dir", "node0"], 6);
+        assert!(refused["code"] == "Q0603" && refused["why"].to_string().contains(why), "{name}: {refused}");
+        assert!(!net.dir().join("node0/data/blocks").exists(), "{name}");
+    }
+    assert_eq!(net.json(&["backup", "restore", "old", "--dir", "node0"])["height"], made["height"]);
+    for audit in [&["backup", "verify", "old"][..], &["verify", "node0"]] {
+        let why = net.fail(audit, 6)["why"].to_string();
+        assert!(why.contains(&format!("block {first}: its certificate does not verify")), "{why}");
+    }
 }

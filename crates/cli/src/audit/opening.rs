@@ -29,7 +29,7 @@ pub(super) fn unreadable(files: &LedgerFiles, error: std::io::Error) -> AuditErr
 }
 
 /// Begins to compare the inherited entries with `state`, if there are any.
-pub(super) fn begin_audit(
+pub(crate) fn begin_audit(
     files: &LedgerFiles,
     trust: &TrustRoot,
     state: &StateReader,

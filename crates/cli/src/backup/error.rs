@@ -2,6 +2,7 @@
 
 use crate::ledger_files::{AuditError, LedgerFiles};
 use quorate_client::ClientError;
+use quorate_node::NodeError;
 use quorate_storage::backup::BackupError;
 use quorate_types::{LedgerId, Seq};
 use std::path::PathBuf;
@@ -14,6 +15,8 @@ pub(crate) enum Error {
     Backup(BackupError),
     Files(AuditError),
     Download(ClientError),
+    /// The data directory of a restored node cannot be made.
+    Node(NodeError),
     /// This program cannot use the genesis.
     Genesis(String),
     /// The node has set its blocks up to this one aside.
@@ -30,6 +33,8 @@ pub(crate) enum Error {
     StateNotClosed(PathBuf),
     /// The certificate of the state is not valid.
     StateUnproven(PathBuf, String),
+    /// A restore has found blocks or a state that are damaged, or that the members have not signed.
+    Unproven(PathBuf, String),
 }
 
 impl Error {

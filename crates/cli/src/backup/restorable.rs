@@ -2,6 +2,7 @@
 
 use super::error::{Error, Result};
 use crate::ledger_files::LedgerFiles;
+use quorate_crypto::header_hash;
 use quorate_proof::TrustRoot;
 use quorate_storage::backup::BackupError;
 use quorate_storage::state::OpenedState;
@@ -36,6 +37,9 @@ pub(crate) fn check_state(backup: &Path, trust: TrustRoot) -> Result<(LedgerFile
         Some(proof) if proof.certificate.kind == CertificateKind::Checkpoint => {
             let signed = trust.check_certificate(&proof.certificate);
             signed.map_err(|error| Error::StateUnproven(backup.to_owned(), error.to_string()))?;
+            if [proof.certificate.header, header_hash(&proof.header)] != [state.position().1; 2] {
+                return Err(Error::StateUnproven(backup.to_owned(), "it is for another block".to_owned()));
+            }
         }
         // A backup that was made before the ledger's first checkpoint holds the genesis state. That
         // state needs no proof.

@@ -6,6 +6,7 @@ use crate::config::FileConfig;
 use crate::error::NodeError;
 use crate::startup::identity::{Keys, load_member};
 use quorate_ledger::Versions;
+use quorate_storage::backup::BackupError;
 use quorate_storage::state::{OpenedState, open_state};
 use quorate_storage::{DataDirectory, Identity};
 use quorate_types::{Seq, StateKey, StoreId, raise};
@@ -32,24 +33,25 @@ pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
     Ok(DataDirectory::recover(&config.node.dir, &name, &keys.identities()[0])?)
 }
 
-/// Creates a data directory from a backup, which the caller has verified. The node starts as a
-/// learner, from the last block in the backup. It may vote once the members have admitted the new
-/// directory, by listing its id in the member set (L2). If an error occurs, no new directory
-/// remains.
+/// Creates a data directory from a backup. `restore` must check the backup, copy it into the given
+/// folder, and return the height of its last block. The node starts as a learner, from that block. It
+/// may vote once the members have admitted the new directory, by listing its id in the member set
+/// (L2). If an error occurs, no new directory remains.
 ///
 /// Returns the new directory's id, and the height of its last block.
 ///
 /// # Errors
-/// If the directory exists already, the backup has no state with a proof, or the disk fails.
-pub fn init_from_backup(config: &FileConfig, backup: &Path) -> Result<(StoreId, Seq), NodeError> {
+/// If the directory exists already, `restore` fails, or the disk fails.
+pub fn init_from_backup(
+    config: &FileConfig,
+    restore: impl FnOnce(&Path) -> Result<Seq, BackupError>,
+) -> Result<(StoreId, Seq), NodeError> {
     let keys = Keys::load(config)?;
     let name = keys.name();
     let (target, identity) = (&config.node.dir, &keys.identities()[0]);
-    let genesis = keys.trust().genesis();
-    let (application, window) = (&genesis.app, genesis.parameters.window);
     DataDirectory::recover_with(target, &name, identity, |draft| {
-        let height = quorate_storage::backup::restore(backup, draft, (identity.ledger, window))?;
-        mark_restored(draft, identity, application)?;
+        let height = restore(draft)?;
+        mark_restored(draft, identity, &keys.trust().genesis().app)?;
         Ok(height)
     })
 }

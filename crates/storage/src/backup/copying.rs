@@ -167,7 +167,7 @@ fn height_of(entry: &Entry) -> Seq {
     }
 }
 
-fn check_proof(
+pub(super) fn check_proof(
     header: &Header,
     certificate: &BlockCertificate,
     check: CertificateCheck<'_>,

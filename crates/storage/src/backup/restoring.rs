@@ -1,23 +1,30 @@
-//! Makes a node's data directory from a backup.
+//! Makes a node's data directory from a backup (D10).
 
-use super::{BackupError, STATE_FILE, at, lock_for_reading};
-use crate::blocks::audit::read_entries;
-use crate::blocks::{BlockStore, Entry, read_base};
+use super::copying::check_proof;
+use super::{BackupError, CertificateCheck, STATE_FILE, at, lock_for_reading};
+use crate::blocks::{BlockStore, CopyError, Entry, StoredBlock, read_base};
 use crate::directory::{create_folder, has_state_store};
 use crate::disk::RealDisk;
 use crate::handovers::Handovers;
 use crate::log::SegmentedLog;
 use crate::migration::fill_state_file;
 use crate::reopened;
-use crate::state::{OpenedState, open_state};
+use crate::state::{OpenedState, is_damage, open_state};
 use crate::state_file::StateFile;
+use quorate_crypto::header_hash;
 use quorate_crypto::keys::owner_only;
 use quorate_ledger::StateProof;
-use quorate_types::{BlockCertificate, CertificateKind, CheckpointProof, Epoch, LedgerId, Record, Seq, View};
+use quorate_types::{
+    BlockCertificate, CertificateKind, CheckpointProof, Epoch, LedgerId, Record, Seq, View, limits,
+};
 use std::fs::File;
 use std::path::Path;
 
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
+///
+/// Reads the block files once, and proves the blocks by their hashes and the newest certificate. `check`
+/// gets only that certificate, and those from which the node starts. `see` gets each block, and the
+/// number of bytes read so far. The caller must verify the handovers, and the root of the state.
 ///
 /// The backup may have passed through other storage, which drops empty folders, changes modes and
 /// adds files of its own. It may also be a copy of a node's data directory.
@@ -28,53 +35,88 @@ use std::path::Path;
 /// had lost a newer checkpoint, and would refuse to start.
 ///
 /// # Errors
-/// If the backup has no state with a proof, another process is writing to the backup, or the disk
-/// fails.
-pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) -> Result<Seq, BackupError> {
+/// If the backup has no state with a proof, is damaged, or is not what the members signed. Also if
+/// another process is writing to the backup, or the disk fails. The caller must then discard `data`.
+pub fn restore(
+    backup: &Path,
+    data: &Path,
+    (ledger, window): (LedgerId, u64),
+    check: CertificateCheck<'_>,
+    see: &mut dyn FnMut(&StoredBlock, u64),
+) -> Result<Seq, BackupError> {
     let _lock = lock_for_reading(backup)?;
     let state = match at(backup, open_state(backup, ledger))? {
         OpenedState::Open(state) => state,
         OpenedState::InUse => return Err(BackupError::InUse(backup.to_owned())),
         OpenedState::Empty | OpenedState::NotClosed => return Err(BackupError::NoCheckpoint),
     };
-    let checkpoint = match (state.position().0, state.proof().cloned()) {
+    let (height, hash) = state.position();
+    let of_state = match (height, state.proof().cloned()) {
         (Seq::ZERO, None) => None,
-        (height, Some(StateProof { certificate, .. }))
+        (_, Some(StateProof { header, certificate }))
             if certificate.kind == CertificateKind::Checkpoint && certificate.height == height =>
         {
+            check_proof(&header, &certificate, check)?;
+            if certificate.header != hash {
+                return Err(BackupError::OtherState(height));
+            }
             Some(certificate)
         }
         _ => return Err(BackupError::NoCheckpoint),
     };
     // Without a folder of their own, the block files are beside the state, if there are any.
-    let blocks =
+    let folder =
         Some(backup.join("blocks")).filter(|path| path.is_dir()).unwrap_or_else(|| backup.to_owned());
-    let source = at(&blocks, RealDisk::open(&blocks))?;
+    let (source, copies) = (at(&folder, RealDisk::open(&folder))?, data.join("blocks"));
+    let mut blocks = at(&copies, RealDisk::open(&copies).and_then(|disk| BlockStore::open(disk, ledger)))?;
+    if let Some(base) = read_base(&source, ledger).map_err(|error| BackupError::Source(error.into()))? {
+        check_proof(&base.header, &base.certificate, check)?;
+        if base.header.height > height {
+            return Err(BackupError::NoBeginning(base.first()));
+        }
+        at(&copies, blocks.restart_after(base.header, base.certificate))?;
+    }
+    let mut highest = Highest { of_any_kind: of_state.clone(), checkpoint: of_state };
+    // A replica stores no certificate that is further behind its last block (M8).
+    let late = window.saturating_add(limits::RECENT_BLOCKS as u64);
+    let copied = blocks.copy_from(&source, (height, late), |entry, read| match entry {
+        Entry::Block(stored) => see(&stored, read),
+        Entry::Certificate(certificate) => highest.add(certificate),
+    });
+    copied.map_err(|error| match error {
+        CopyError::Source(error) => BackupError::Source(error),
+        CopyError::Target(error) => BackupError::Io(copies.clone(), error),
+        unchained @ CopyError::Unchained(..) => BackupError::Unsigned(unchained.to_string()),
+    })?;
+    if blocks.tip() < height {
+        return Err(BackupError::Short { tip: blocks.tip(), state: height });
+    }
+    if at(&copies, blocks.header(height))?.is_some_and(|header| header_hash(&header) != hash) {
+        return Err(BackupError::OtherState(height));
+    }
+    let Highest { of_any_kind: newest, checkpoint } = highest;
+    for certificate in newest.iter().chain(&checkpoint) {
+        check(certificate).map_err(|why| {
+            let height = certificate.height;
+            BackupError::Unsigned(format!("block {height}: its certificate does not verify: {why}"))
+        })?;
+    }
+    copy_handovers(&backup.join("handovers"), &data.join("handovers"), ledger)?;
+    let (epoch, proof) = log_begin(checkpoint, newest.as_ref(), &data.join("handovers"), ledger)?;
+    let newest = newest.map_or(Seq::ZERO, |newest| newest.height);
+    let upto = newest.min(proof.height().plus(window));
+    at(&copies, blocks.keep_up_to(upto))?;
     let (from, to) = (backup.join(STATE_FILE), data.join(STATE_FILE));
     if from.exists() && !has_state_store(backup) {
         copy_file(&from, &to)?;
     } else {
-        at(&to, fill_state_file(&StateFile::open(&to)?, &state, &source, ledger))?;
+        let proven = at(&copies, RealDisk::open(&copies))?;
+        at(&to, fill_state_file(&StateFile::open(&to)?, &state, &proven, ledger))?;
     }
-    copy_handovers(&backup.join("handovers"), &data.join("handovers"), ledger)?;
-    at(backup, reopened::carry(backup, data, ledger))?;
-    let (mut newest, mut checkpoint) = (checkpoint.clone(), checkpoint);
-    read_entries(&source, ledger, |entry, _| {
-        let Entry::Certificate(found) = entry else { return true };
-        let is_above =
-            |held: &Option<BlockCertificate>| held.as_ref().is_none_or(|held| held.height < found.height);
-        if found.kind == CertificateKind::Checkpoint && is_above(&checkpoint) {
-            checkpoint = Some(found.clone());
-        }
-        if is_above(&newest) {
-            newest = Some(found);
-        }
-        true
-    })?;
-    let (epoch, proof) = log_begin(checkpoint, newest.as_ref(), &data.join("handovers"), ledger)?;
-    let newest = newest.map_or(Seq::ZERO, |newest| newest.height);
-    let upto = newest.min(proof.height().plus(window)).max(proof.height());
-    copy_blocks_upto(&blocks, &data.join("blocks"), ledger, upto)?;
+    match reopened::carry(backup, data, ledger) {
+        Err(error) if is_damage(&error) => return Err(BackupError::OldEntries(error)),
+        carried => at(backup, carried)?,
+    };
     // The new log has only the checkpoint, and none of the member's earlier votes. The member could
     // contradict those votes, so it may not vote until the ledger's members have admitted this data
     // directory (L2).
@@ -88,6 +130,25 @@ pub fn restore(backup: &Path, data: &Path, (ledger, window): (LedgerId, u64)) ->
         log.remove_salt(&[anchor])?;
     }
     Ok(upto)
+}
+
+/// The highest certificates of a backup.
+struct Highest {
+    of_any_kind: Option<BlockCertificate>,
+    checkpoint: Option<BlockCertificate>,
+}
+
+impl Highest {
+    fn add(&mut self, found: BlockCertificate) {
+        let is_checkpoint = found.kind == CertificateKind::Checkpoint;
+        if is_checkpoint && self.checkpoint.as_ref().is_none_or(|held| held.height < found.height) {
+            self.checkpoint = Some(found.clone());
+        }
+        // Of two certificates for one block, a store serves the later one.
+        if self.of_any_kind.as_ref().is_none_or(|held| held.height <= found.height) {
+            self.of_any_kind = Some(found);
+        }
+    }
 }
 
 /// Returns the initial epoch and checkpoint for a restored node's log. Normally the log begins at
@@ -108,27 +169,6 @@ fn log_begin(
         }
     }
     Ok((of_state, checkpoint.map_or(CheckpointProof::Genesis, CheckpointProof::Checkpoint)))
-}
-
-/// Copies all blocks whose height is at most `upto`, with their certificates.
-fn copy_blocks_upto(from: &Path, to: &Path, ledger: LedgerId, upto: Seq) -> Result<(), BackupError> {
-    let source = at(from, RealDisk::open(from))?;
-    let mut blocks = at(to, RealDisk::open(to).and_then(|disk| BlockStore::open(disk, ledger)))?;
-    if let Some(base) = at(from, read_base(&source, ledger))? {
-        at(to, blocks.restart_after(base.header, base.certificate))?;
-    }
-    let mut written = Ok(());
-    read_entries(&source, ledger, |entry, _| {
-        written = match entry {
-            Entry::Block(stored) if stored.block.header.height <= upto => blocks.append(stored),
-            Entry::Certificate(certificate) if certificate.height <= upto => {
-                blocks.append_certificate(certificate)
-            }
-            _ => Ok(()),
-        };
-        written.is_ok()
-    })?;
-    at(to, written.and_then(|()| blocks.sync()))
 }
 
 /// Copies the handovers that follow from the genesis. A missing folder has none.

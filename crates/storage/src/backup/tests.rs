@@ -4,7 +4,7 @@ use crate::recovery::replay;
 use crate::simulated::SimulatedDisk;
 use crate::state::tests::{leaves_in, leaves_of, reader_of};
 use crate::{DataDirectory, Identity, StateStore, StoredBlock, migration};
-use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id};
+use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id, merkle_root, null_batch_digest};
 use quorate_ledger::tree::{Tree, TreeSizes};
 use quorate_ledger::{StoredState, applications};
 use quorate_types::{
@@ -17,7 +17,14 @@ const OTHER_LEDGER: LedgerId = LedgerId([8; 32]);
 
 fn header(height: u64) -> Header {
     let parent = if height > 1 { header_hash(&header(height - 1)) } else { Digest([1; 32]) };
-    Header { parent, ..Header::for_tests(LEDGER, Seq::new(height)) }
+    let empty = merkle_root(Vec::<Vec<u8>>::new());
+    Header {
+        parent,
+        batch_digest: null_batch_digest(),
+        transactions_root: empty,
+        results_root: empty,
+        ..Header::for_tests(LEDGER, Seq::new(height))
+    }
 }
 
 fn certificate(height: u64, kind: CertificateKind) -> BlockCertificate {
@@ -59,11 +66,16 @@ fn finish(
     backup.finish(draft, state.header_hash, certificate)
 }
 
+/// Restores a backup as if all signatures were valid.
+fn restore_signed(path: &Path, data: &Path, ledger: (LedgerId, u64)) -> Result<Seq, BackupError> {
+    restore(path, data, ledger, &mut |_| Ok(()), &mut |_, _| {})
+}
+
 /// Makes a data directory from a backup. Returns the height of the last copied block, and the
 /// opened directory.
 fn restored(path: &Path, data: &Path, ledger: LedgerId, window: u64) -> (Seq, DataDirectory) {
     let identity = Identity { ledger, vote: PublicKey([1; 32]), transport: PublicKey([2; 32]) };
-    let fill = |draft: &Path| restore(path, draft, (ledger, window));
+    let fill = |draft: &Path| restore_signed(path, draft, (ledger, window));
     let filled: Result<_, Box<dyn std::error::Error>> =
         DataDirectory::recover_with(data, "node", &identity, |draft| Ok(fill(draft)?));
     (filled.unwrap().1, DataDirectory::open(data, std::slice::from_ref(&identity)).unwrap())
@@ -109,6 +121,32 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
         (stable, local),
         (&CheckpointProof::Checkpoint(proof.clone()), &CheckpointProof::Checkpoint(proof))
     );
+}
+
+#[test]
+fn d10_a_restore_verifies_only_the_certificates_from_which_the_node_starts() {
+    let place = tempfile::tempdir().unwrap();
+    let path = place.path().join("copy");
+    let (disk, mut blocks) = source(40);
+    assert!(blocks.prune(Seq::new(10)).unwrap());
+    let base = blocks.first().previous().get();
+    finish(copied(&path, &disk, 40).unwrap(), state(16)).unwrap();
+    Backup::open(&path, LEDGER).unwrap().add_checkpoint(certificate(32, CertificateKind::Checkpoint)).unwrap();
+    let with_forged = |forged: u64| {
+        let (data, mut checked) = (place.path().join(forged.to_string()), Vec::new());
+        ["blocks", "wal"].iter().for_each(|name| std::fs::create_dir_all(data.join(name)).unwrap());
+        let mut check = |certificate: &BlockCertificate| {
+            checked.push(certificate.height.get());
+            if certificate.height.get() == forged { Err("forged".to_owned()) } else { Ok(()) }
+        };
+        let restored = restore(&path, &data, (LEDGER, 16), &mut check, &mut |_, _| {});
+        (restored, checked)
+    };
+    let (restored, checked) = with_forged(20);
+    assert_eq!((restored.unwrap(), &checked), (Seq::new(40), &vec![16, base, 40, 32]));
+    for forged in checked {
+        assert!(matches!(with_forged(forged).0, Err(BackupError::Unsigned(_))), "{forged}");
+    }
 }
 
 /// The newest blocks can belong to a later epoch than the state. The restored log must then begin
@@ -228,7 +266,7 @@ fn a_state_that_does_not_fit_is_refused() {
     let (fits, _) = state(8);
     let attested = certificate(8, CertificateKind::Attest);
     assert!(matches!(finish((fits, attested)), Err(BackupError::NoCheckpoint)));
-    assert!(matches!(restore(&path, &path, (LEDGER, 8)), Err(BackupError::NoCheckpoint)));
+    assert!(matches!(restore_signed(&path, &path, (LEDGER, 8)), Err(BackupError::NoCheckpoint)));
     finish(state(8)).unwrap();
     assert!(matches!(finish(state(4)), Err(BackupError::Older { .. })));
 }
@@ -279,7 +317,7 @@ fn a_backup_has_one_writer_or_several_readers() {
     let writer = Backup::open(&path, LEDGER).unwrap();
     assert!(is_in_use(Backup::open(&path, LEDGER).unwrap_err()));
     assert!(is_in_use(lock_for_reading(&path).unwrap_err()));
-    assert!(is_in_use(restore(&path, &place.path().join("data"), (LEDGER, 8)).unwrap_err()));
+    assert!(is_in_use(restore_signed(&path, &place.path().join("data"), (LEDGER, 8)).unwrap_err()));
     drop(writer);
     let readers = [lock_for_reading(&path).unwrap(), lock_for_reading(&path).unwrap()];
     assert!(readers.iter().all(Option::is_some));

@@ -4,7 +4,7 @@
 use super::base::read_base;
 use super::old::unless_damaged;
 use super::places::Head;
-use super::reader::FrameReader;
+use super::reader::{FrameReader, ReadFrame};
 use super::{Entry, name_of, number_of, numbers_on, oldest_kept};
 use crate::disk::Disk;
 use quorate_types::{LedgerId, Seq};
@@ -49,6 +49,15 @@ pub fn read_entries<D: Disk>(
     ledger: LedgerId,
     mut see: impl FnMut(Entry, u64) -> bool,
 ) -> Result<Tail, AuditError> {
+    read_frames(disk, ledger, |entry, _, _, read| see(entry, read))
+}
+
+/// Like [`read_entries`], but `see` also gets the number of each entry's file, and its frame.
+pub(super) fn read_frames<D: Disk>(
+    disk: &D,
+    ledger: LedgerId,
+    mut see: impl FnMut(Entry, u64, &ReadFrame<'_>, u64) -> bool,
+) -> Result<Tail, AuditError> {
     let base = read_base(disk, ledger)?;
     let (first, mut next) = (oldest_kept(&base), base.map_or(Seq::new(1), |base| base.first()));
     let mut files: Vec<u64> = disk.list()?.iter().filter_map(|name| number_of(name)).collect();
@@ -79,7 +88,7 @@ pub fn read_entries<D: Disk>(
                 (next, skipped) = (stored.block.header.height.next(), None);
             }
             offset += frame.bytes.len();
-            if !see(entry, before + offset as u64) {
+            if !see(entry, file, &frame, before + offset as u64) {
                 return Ok(Tail { torn: 0 });
             }
         }

@@ -78,17 +78,23 @@ impl<D: Disk> BlockStore<D> {
             self.load(self.tip())?;
         }
         let at = self.at(height).expect("the disputed block must not be sealed");
-        let (file, offset) = (place.file(), place.offset());
-        let later: Vec<u64> = numbers_on(&self.disk)?.into_iter().filter(|other| *other > file).collect();
-        for file in std::iter::once(&file).chain(&later) {
-            self.keep_as_evidence(&name_of(*file))?;
+        for file in numbers_on(&self.disk)?.into_iter().filter(|file| *file >= place.file()) {
+            self.keep_as_evidence(&name_of(file))?;
         }
         let tip = self.tip();
         let disputed = widen(&mut self.disk, self.ledger, height, tip)?;
         self.disputed = Some(disputed);
+        self.truncate(at).map(|()| disputed)
+    }
+
+    /// Durably removes the block with the index `at` in `self.blocks`, and all frames after it. No
+    /// sealed file may point to these frames.
+    pub(super) fn truncate(&mut self, at: usize) -> io::Result<()> {
+        let place = self.blocks[at].block;
+        let (file, offset) = (place.file(), place.offset());
         // The newest file is removed first, so that a crash leaves no gap between files.
-        for file in later.into_iter().rev() {
-            self.disk.remove(&name_of(file))?;
+        for later in numbers_on(&self.disk)?.into_iter().rev().filter(|other| *other > file) {
+            self.disk.remove(&name_of(later))?;
         }
         self.disk.truncate(&name_of(file), offset as u64)?;
         self.disk.sync(&name_of(file))?;
@@ -103,7 +109,7 @@ impl<D: Disk> BlockStore<D> {
         self.certified = self.below_first();
         self.advance_certified();
         self.dirty.retain(|other| *other < file);
-        Ok(disputed)
+        Ok(())
     }
 
     fn keep_as_evidence(&mut self, name: &str) -> io::Result<()> {

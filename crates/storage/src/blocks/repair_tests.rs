@@ -1,5 +1,6 @@
 //! Damages stores in many ways, and checks that they keep their good blocks and become whole again.
 
+mod copies;
 mod only_copies;
 
 use super::tests::{LEDGER, certificate};

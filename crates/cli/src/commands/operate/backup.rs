@@ -4,7 +4,6 @@ mod advice;
 mod documents;
 mod gateways;
 
-use crate::audit::Options;
 use crate::backup::{self, Copying, Report, check_state};
 use crate::commands::operate::reopened_stores::{check_not_sealed, check_not_unfinished, check_replaceable};
 use crate::commands::operate::verify::{self, Verify};
@@ -46,6 +45,9 @@ pub(crate) enum Command {
         replay: bool,
     },
     /// Create the data directory of a node from a backup
+    ///
+    /// Proves the blocks and the state by their hashes and the newest certificate. Only
+    /// `quorate backup verify` checks the signatures in older certificates.
     ///
     /// The directory may exist, for example as a mount point or a link, if it has no files of a node.
     /// An interrupted restore can be repeated.
@@ -146,8 +148,10 @@ pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Resu
     if config.node.dir.is_dir() {
         files.scratch.clone_from(&config.node.dir);
     }
-    let warnings = verify::audit(context, &trust, &files, Options::default())?.warnings;
-    let (store, height) = quorate_node::init_from_backup(&config, &files.data)?;
+    let progress = Progress::bytes(context.output, files.bytes());
+    let restored = backup::restore(&config, (&files, &trust), &|read| progress.at(read));
+    progress.finish();
+    let ((store, height), warnings) = (restored?, files.lacks(&trust));
     let dir = config.node.dir.display().to_string();
     let document = BACKUP_RESTORE.of(&Restored {
         dir: dir.clone(),

@@ -65,12 +65,7 @@ pub(crate) fn run(context: &Context, command: &Verify) -> Result {
 }
 
 /// Audits the ledger in `files`, and shows the progress.
-pub(super) fn audit(
-    context: &Context,
-    trust: &TrustRoot,
-    files: &LedgerFiles,
-    options: Options,
-) -> Result<Report> {
+fn audit(context: &Context, trust: &TrustRoot, files: &LedgerFiles, options: Options) -> Result<Report> {
     let progress = Progress::bytes(context.output, files.bytes());
     let report = audit_files(files, trust, options, &|read| progress.at(read));
     progress.finish();

@@ -16,6 +16,7 @@ impl From<Error> for Failure {
             Error::Backup(error) => error.into(),
             Error::Files(error) => error.into(),
             Error::Download(error) => error.into(),
+            Error::Node(error) => error.into(),
             Error::Genesis(why) => unusable(why),
             Error::Repairing(last) => Self::new(ErrorCode::NotReady)
                 .what("the node has not finished a repair")
@@ -47,6 +48,11 @@ impl From<Error> for Failure {
                 invalid(format!("the certificate of the state is not valid in {}", backup.display()))
                     .why(why)
                     .fix(another)
+            }
+            Error::Unproven(backup, why) => {
+                invalid(format!("the ledger in {} is not what the members signed", backup.display()))
+                    .why(why)
+                    .fix("use another copy, or make a new one in another directory: quorate backup create")
             }
         }
     }
