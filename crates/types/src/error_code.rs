@@ -88,7 +88,7 @@ error_codes! {
     NotFound = "Q0506", exit 3, "not found", "the ledger has nothing with this name or id", "check the name or id";
     NotRunning = "Q0507", exit 9, "the testnet is not running", "no supervisor answers in this directory", "start it: quorate testnet up";
     Indexing = "Q0508", exit 75, "the index is incomplete", "the replica has just started and is still indexing its blocks", "try again in a moment";
-    Pruned = "Q0509", exit 3, "the block was removed", "the replicas that answered have pruned the block (retain-blocks) or joined after it; its writes remain in the state", "ask a replica that keeps all blocks; to prove a transaction later, store its receipt";
+    Pruned = "Q0509", exit 3, "the block was removed", "the replicas that answered have pruned the block (retain-days or retain-blocks) or joined after it; its writes remain in the state", "ask a replica that keeps all blocks; to prove a transaction later, store its receipt";
     TooOld = "Q0510", exit 75, "no replica can prove a recent enough state", "the last block is too old, or the client does not know or reach enough gateways to find the current state", "start the missing replicas, or name more gateways with --endpoint; or accept an older block: --consistency proven, without --max-age and --at-least";
     // Q06: verification
     ReceiptInvalid = "Q0601", exit 6, "the receipt is invalid", "a signature, hash or path fails verification against the genesis", "do not trust it; get the receipt from another replica";

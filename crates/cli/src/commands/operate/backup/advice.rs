@@ -73,7 +73,7 @@ impl From<BackupError> for Failure {
             BackupError::State(error) if error.is_of_disk() => of(ErrorCode::Io),
             BackupError::Gap { .. } => {
                 of(ErrorCode::BadInput)
-                    .why("the node has removed blocks that the backup lacks (retain-blocks)")
+                    .why("the node has removed blocks that the backup lacks (retain-days or retain-blocks)")
                     .fix(
                         "create a new backup in another directory, or add to this backup from a node \
                          that keeps more blocks",
