@@ -67,21 +67,21 @@ fn keys_have_histories(net: &Net<'_>) {
 }
 
 /// The key `price` must have six writes, of which the last has deleted it.
-fn a_new_key_has_a_short_history(net: &Net<'_>) {
-    let height = || net.json(&["block", "show"])["height"].as_u64().unwrap();
-    let far = height() + 300;
-    until("the old writes are far away", || {
+fn a_history_names_the_creation_and_goes_on(net: &Net<'_>) {
+    until("the ledger has many blocks", || {
         net.succeed(&words("tx bench -c 1 -d 1s --warmup 0s"));
-        height() >= far
+        net.json(&["block", "show"])["height"].as_u64().unwrap() > 100
     });
     let created = net.json(&["kv", "put", "price", "5"])["height"].as_u64().unwrap();
     net.json(&["kv", "put", "price", "6"]);
-    let new = net.json(&["history", "price"]);
-    assert_eq!(each(&new, "value"), ["6", "5"]);
-    assert_eq!(new["complete_from"], created + 1);
-    let old = net.json(&["history", "price", "--before", new["next"].as_str().unwrap()]);
-    let all = net.json(&["history", "price", "--down-to", "1"]);
-    assert_eq!((each(&old, "how").len(), each(&all, "how").len(), &all["next"]), (6, 8, &json!(null)));
+    let advice = format!("--down-to {created}");
+    for (options, writes, is_advised) in [("", 8, true), (&advice[..], 2, false), ("--limit 2", 2, false)] {
+        let output = net.run(&words(&format!("-o json --timeout 60s history price {options}")));
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && said.contains(&advice) == is_advised, "{options}: {said}");
+        let history: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(each(&history, "how").len(), writes, "{options}");
+    }
 }
 
 fn topics_have_histories(net: &Net<'_>) {
@@ -146,5 +146,5 @@ fn a_private_ledger_tells_who_did_what() {
     assert!(has("read", "name", json!("client")));
     until("the access log has the refused reader", || has("refused-token", "call", json!("ReadLocal")));
     until("the access log has the refused sender", || has("refused-sender", "why", json!("not registered")));
-    a_new_key_has_a_short_history(&net);
+    a_history_names_the_creation_and_goes_on(&net);
 }

@@ -49,8 +49,8 @@ pub(crate) enum Command {
                             --receipts proofs\n  quorate history --topic audit\n\nThe ledger indexes every \
                             topic entry, but only the last write of each key. To find an earlier write of \
                             a key, this command must fetch and check all blocks back to that write. It \
-                            stops 256 blocks below the write that has created the key; --down-to 1 also \
-                            finds all earlier keys of that name. If you keep an SQL copy, ask its \
+                            goes on past the write that has created the key, since an earlier key may have \
+                            had that name. Limit the search with --down-to. If you keep an SQL copy, ask its \
                             index:\n  quorate sql query \"select height, pos, value from history \
                             where app = 'kv' and key = 'price' order by seq desc\"")]
     History(History),

@@ -85,15 +85,6 @@ impl KeyHistory {
     /// # Errors
     /// If no gateway can be reached.
     pub async fn next(&mut self) -> Result<Option<PastWrite>, ClientError> {
-        self.next_down_to(1).await
-    }
-
-    /// Like [`KeyHistory::next`], but this call reads no block below `height`. After `None`, another
-    /// call can go further.
-    ///
-    /// # Errors
-    /// If no gateway can be reached.
-    pub async fn next_down_to(&mut self, height: u64) -> Result<Option<PastWrite>, ClientError> {
         loop {
             if let Some(write) = self.found.pop_front() {
                 return Ok(Some(write));
@@ -102,11 +93,10 @@ impl KeyHistory {
                 Some(top) => top,
                 None => self.begin().await?,
             };
-            let floor = self.from.max(height);
-            if top < floor {
+            if top < self.from {
                 return Ok(None);
             }
-            self.read_down_from(top, floor).await?;
+            self.read_down_from(top).await?;
         }
     }
 
@@ -149,8 +139,8 @@ impl KeyHistory {
         Ok(top)
     }
 
-    async fn read_down_from(&mut self, top: u64, floor: u64) -> Result<(), ClientError> {
-        let low = top.saturating_sub(self.run - 1).max(floor);
+    async fn read_down_from(&mut self, top: u64) -> Result<(), ClientError> {
+        let low = top.saturating_sub(self.run - 1).max(self.from);
         let mut parts = Vec::new();
         let mut end = top;
         while end >= low {

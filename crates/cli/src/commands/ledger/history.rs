@@ -33,7 +33,7 @@ pub(crate) struct History {
     /// Show who appended the entries of this topic
     #[arg(long)]
     pub(crate) topic: Option<OsString>,
-    /// Search down to this height, also past the creation of the key, and no further
+    /// Do not search blocks below this height
     #[arg(long, value_name = "HEIGHT", conflicts_with = "topic")]
     pub(crate) down_to: Option<u64>,
     #[command(flatten)]
@@ -79,9 +79,9 @@ impl FromStr for Place {
 const RECEIPT_WAIT: Duration = Duration::from_secs(2);
 /// Once the search for the writes of a key has taken this long, the command names a quicker way.
 const NOTE_AFTER: Duration = Duration::from_secs(5);
-/// Below the write that has created a key, the command searches this many blocks for an earlier key of
-/// that name. Most keys have none, and only a search back to block 1 could show that.
-const BLOCKS_PAST_CREATION: u64 = 256;
+/// If the search would go on for more blocks than this below the write that has created the key, the command
+/// says how to end it there.
+const MANY_BLOCKS: u64 = 100;
 const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
 /// The widths of the columns on a terminal. They are fixed, because each write is printed as soon as it
 /// is found.
@@ -93,10 +93,9 @@ enum Source {
 }
 
 impl Source {
-    /// The search of a key reads no block below `floor`.
-    async fn next(&mut self, floor: u64) -> Result<Option<PastWrite>, ClientError> {
+    async fn next(&mut self) -> Result<Option<PastWrite>, ClientError> {
         match self {
-            Self::Key(history) => history.next_down_to(floor).await,
+            Self::Key(history) => history.next().await,
             Self::Topic(history) => history.next().await,
         }
     }
@@ -142,21 +141,16 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     if let Some(directory) = &asked.range.receipts {
         std::fs::create_dir_all(directory).map_err(|error| Failure::io(directory, &error))?;
     }
-    let (mut names, mut documents, mut last) = (KeyNames::default(), Vec::new(), None::<PastWrite>);
-    // The height of the write that has created the key, if the list ends there though older blocks remain.
-    let (mut is_over, mut ends_at_creation) = (false, None);
+    let (mut names, mut documents, mut last) = (KeyNames::default(), Vec::new(), None);
+    let (mut is_over, mut has_named_creation) = (false, false);
     let mut patience = asked.topic.is_none().then_some(NOTE_AFTER);
     let is_export = matches!(context.output.format, Format::Csv | Format::Records);
     let mut export = is_export.then(|| List::new(context.output, Value::Null, "writes", &COLUMNS));
     for _ in 0..asked.range.limit {
-        let creation = last.as_ref().filter(|last| last.created && asked.down_to.is_none());
-        let creation = creation.map(|write| write.height);
-        let floor = creation.map_or(1, |height| height.saturating_sub(BLOCKS_PAST_CREATION));
-        let next = with_note(context, &mut patience, &subject, source.next(floor)).await;
+        let next = with_note(context, &mut patience, &subject, source.next()).await;
         let next = next.map_err(|error| stopped(error, last.as_ref(), &subject));
         let Some(write) = or_way(&client, next).await? else {
-            ends_at_creation = creation.filter(|_| (2..=floor).contains(&source.complete_from()));
-            is_over = ends_at_creation.is_none();
+            is_over = true;
             break;
         };
         names.add(&client, [write.sender]).await;
@@ -176,6 +170,17 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
             context.output.event(&Value::Null, || line(row(&write), is_aligned));
         }
         documents.push(document);
+        let goes_far = documents.len() < asked.range.limit as usize
+            && write.height.saturating_sub(asked.down_to.unwrap_or(1)) > MANY_BLOCKS;
+        if write.created && goes_far && !has_named_creation {
+            has_named_creation = true;
+            context.output.note(format!(
+                "write {} has created the key. The search goes on for an earlier key of this name; to end it \
+                 here, add: --down-to {}",
+                place(&write),
+                write.height
+            ));
+        }
         last = Some(write);
     }
     let gap = source.gap(asked.down_to).filter(|_| is_over);
@@ -193,13 +198,7 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     }
     let next = last.as_ref().filter(|_| !is_over).map(place);
     if let Some(next) = &next {
-        context.output.note(match ends_at_creation {
-            Some(_) => format!(
-                "write {next} has created the key. To search all older blocks for an earlier key of this \
-                 name, add: --before {next}"
-            ),
-            None => format!("to see earlier writes, if there are any, add: --before {next}"),
-        });
+        context.output.note(format!("to see earlier writes, if there are any, add: --before {next}"));
     }
     if let Some(gap) = gap {
         context.output.note(opening.map_or(gap, |opening| {
@@ -219,8 +218,7 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
             key: asked.topic.is_none().then(|| Bytes::of(&subject)),
             topic: asked.topic.is_some().then(|| Bytes::of(&subject)),
             writes: documents,
-            // An earlier key may have expired in any block up to the creation. Only its last write tells.
-            complete_from: ends_at_creation.map_or(source.complete_from(), |height| height + 1),
+            complete_from: source.complete_from(),
             next,
             current: source.stale_at().is_none(),
         });

@@ -164,7 +164,7 @@ pub(crate) enum Kv {
     History {
         /// Key
         name: OsString,
-        /// Search down to this height, also past the creation of the key, and no further
+        /// Do not search blocks below this height
         #[arg(long, value_name = "HEIGHT")]
         down_to: Option<u64>,
         #[command(flatten)]
