@@ -38,7 +38,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Mutex;
 
-pub use ages::{DAY_MS, Growth, Retention};
+pub use ages::{Growth, Retention};
 pub use aside::set_aside;
 pub(crate) use aside::{is_being_set_aside, sets_among};
 pub use base::{Base, read_base};

@@ -7,6 +7,7 @@ use crate::pipeline::inputs::CoreInput;
 use crate::pipeline::shared::Shared;
 use quorate_engine::Event;
 use quorate_ledger::{StateProof, StoredState};
+use quorate_storage::blocks::Retention;
 use quorate_storage::state::is_damage;
 use quorate_storage::{BlockStore, steps};
 use quorate_types::{BlockCertificate, Seq};
@@ -37,13 +38,13 @@ pub(crate) struct Checkpoints {
 impl Checkpoints {
     /// # Panics
     /// If the operating system fails to spawn a thread.
-    pub(crate) fn start(shared: Arc<Shared>, core: Sender<CoreInput>, retain_blocks: Option<u64>) -> Self {
+    pub(crate) fn start(shared: Arc<Shared>, core: Sender<CoreInput>, retention: Retention) -> Self {
         // The queue has room for only one piece of work. If the disk is slow, the queue fills and
         // blocks the execution thread. This keeps unsynced pages from piling up.
         let (sender, work) = bounded(1);
         let thread = std::thread::Builder::new()
             .name("checkpoint".to_owned())
-            .spawn(move || run(&shared, &core, &work, retain_blocks))
+            .spawn(move || run(&shared, &core, &work, retention))
             .expect("the operating system must allow another thread");
         Self { work: Some(sender), thread: Some(thread) }
     }
@@ -89,11 +90,11 @@ impl Drop for Checkpoints {
 
 /// Removes old block files, or *seals* them so that a restart need not read them (see
 /// `BlockStore::seal`). Call this after the state at height `durable` has been stored.
-fn retire_blocks(shared: &Shared, durable: Seq, retain: Option<u64>) {
+fn retire_blocks(shared: &Shared, durable: Seq, retention: Retention) {
     let (status, held) = (shared.status(), lock(&shared.block_holds).lowest(Instant::now()));
-    let held = held.min(shared.history.last_old());
+    let held = if retention.days.is_some() { held.min(shared.history.last_old()) } else { held };
     let pruned = shared.with_blocks(|blocks| {
-        steps::retire_blocks(blocks, &status, durable, (retain, held))
+        steps::retire_blocks(blocks, &status, durable, (retention.least_blocks(), held))
             .map(|removed| (removed, blocks.first()))
     });
     match pruned {
@@ -116,7 +117,7 @@ fn proof_of_state(shared: &Shared, seq: Seq, certificate: Option<BlockCertificat
     }
 }
 
-fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retain_blocks: Option<u64>) {
+fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retention: Retention) {
     let Ok(store) = shared.state_store.with(|store| store.clone()) else { return };
     while let Some(next) = work.recv() {
         let keeps_whole_index = lock(&shared.history.committing);
@@ -138,7 +139,7 @@ fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retain_
                 if shared.or_stop(store.commit(state, proof, first)) {
                     shared.metrics.state_written(store.take_written_bytes());
                     shared.metrics.synced("state", start.elapsed());
-                    retire_blocks(shared, seq, retain_blocks);
+                    retire_blocks(shared, seq, retention);
                 }
             }
             Work::Replace(fetched, done) => {

@@ -14,6 +14,7 @@ use quorate_codec::Caps;
 use quorate_crypto::HashedBatch;
 use quorate_engine::Event;
 use quorate_ledger::{ApplicationPanic, ExecutedBlock, LedgerError, Machine, StateProof};
+use quorate_storage::blocks::Retention;
 use quorate_storage::steps::{self, BlockStoreRestart};
 use quorate_storage::{BlockStore, RealDisk, StateStore};
 use quorate_types::{Seq, TransactionResult};
@@ -34,11 +35,11 @@ pub(crate) fn run(
     shared: &Arc<Shared>,
     input: &Receiver<ExecutionInput>,
     core: &Sender<CoreInput>,
-    retain_blocks: Option<u64>,
+    retention: Retention,
     mut corruption: Corruption,
 ) -> Option<Stores> {
     let state_store = shared.state_store.with(|store| store.clone()).ok()?;
-    let checkpoints = Checkpoints::start(shared.clone(), core.clone(), retain_blocks);
+    let checkpoints = Checkpoints::start(shared.clone(), core.clone(), retention);
     let upkeep = Upkeep::start(shared.clone(), state_store.clone());
     while let Some(next) = input.recv() {
         match next {

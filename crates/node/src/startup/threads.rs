@@ -272,12 +272,12 @@ fn spawn_execution(
     core: &Sender<CoreInput>,
 ) -> JoinHandle<Option<Stores>> {
     let (shared, core) = (shared.clone(), core.clone());
-    let retain_blocks = config.storage.retention().least_blocks();
+    let retention = config.storage.retention();
     if config.testnet.fail_contracts {
         machine.break_engine();
     }
     let corruption = Corruption::of(config.testnet.corrupt_key.clone());
-    spawn("execution", move || execution::run(machine, &shared, &inputs, &core, retain_blocks, corruption))
+    spawn("execution", move || execution::run(machine, &shared, &inputs, &core, retention, corruption))
 }
 
 /// Starts the state server. The threads in `history` end with it.

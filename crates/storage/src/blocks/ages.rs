@@ -5,11 +5,10 @@ use super::BlockStore;
 use super::old::unless_damaged;
 use crate::disk::Disk;
 use quorate_types::Seq;
+use quorate_types::roles::DAY_MS;
 use std::io;
 use std::num::NonZeroU16;
 
-/// The length of a day.
-pub const DAY_MS: u64 = 24 * 3_600_000;
 /// Growth is the mean over this time, so that it includes a weekend.
 const GROWTH_MS: u64 = 7 * DAY_MS;
 
@@ -30,7 +29,7 @@ impl Retention {
 
     /// The highest block from `base` to `tip` that is known to be older than `days`, or else zero.
     /// Without `days`, no block is too young to go, so the answer is [`Seq::MAX`]. `time_of` is
-    /// [`BlockStore::time_of`], and is called a few times for each day.
+    /// [`BlockStore::time_of`], and is called about twice for each day that it keeps.
     ///
     /// A pause between two blocks counts as one day at most. It looks just like a clock that has leapt
     /// ahead, or like the end of a run of backdated blocks, and neither may wipe out the history.

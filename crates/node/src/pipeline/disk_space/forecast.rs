@@ -2,7 +2,8 @@
 //! other files is known only from watching them.
 
 use super::in_mib;
-use quorate_storage::blocks::{DAY_MS, Growth, Retention};
+use quorate_storage::blocks::{Growth, Retention};
+use quorate_types::roles::DAY_MS;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -72,7 +73,7 @@ impl Forecast {
         };
         Some(format!(
             "at its present growth, the data directory uses up its room of {} in {time}: give it more \
-             room, or set or lower storage.retain-days",
+             room, or keep fewer blocks (storage.retain-days and retain-blocks)",
             in_mib(self.room)
         ))
     }
