@@ -172,11 +172,11 @@ impl KeyProof {
 
     /// Writes a short file, as [`Receipt::to_json_from`](crate::Receipt::to_json_from) does.
     pub fn to_json_from(&self, from_epoch: u64) -> String {
-        let ProvenState { header, links, certificate, .. } = &self.state;
+        let ProvenState { header, links, certificate, leaves } = &self.state;
         to_text(&File {
             schema: Self::SCHEMA.to_owned(),
             key: hex::encode(self.key.0),
-            leaves: state.leaves.iter().map(LeafFile::new).collect(),
+            leaves: leaves.iter().map(LeafFile::new).collect(),
             proof: BlockProofFile::new(header, links, &self.handovers, certificate, from_epoch),
         })
     }

@@ -113,9 +113,8 @@ impl Whole {
 /// Fails if `proof` is short, and `trust` lacks the handovers that it leaves out.
 fn check_beginning(path: &Path, proof: &ProofFile, trust: &TrustRoot) -> Result {
     proof.check_beginning(trust).map_err(|error| {
-        invalid(path, &error.to_string()).fix(
-            "do not trust it yet; name a whole receipt that has these handovers: --handovers FILE",
-        )
+        invalid(path, &error.to_string())
+            .fix("do not trust it yet; name a whole receipt that has these handovers: --handovers FILE")
     })
 }
 
