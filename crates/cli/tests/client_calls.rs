@@ -79,8 +79,10 @@ async fn a_small_read_does_not_hash_the_whole_topic(client: &Client) {
     }
     assert_eq!(proven(topic().since(leaf), 0).await.unwrap(), (vec![1_200, 1_201], true));
     assert_eq!(proven(topic().since(leaf), 1_201).await.unwrap(), (vec![1_201], true));
-    let wrong = proven(topic().since(TopicLeaf { length: 1_199, ..leaf }), 0).await.unwrap_err();
-    assert!(wrong.to_string().contains("not one of this topic"), "{wrong}");
+    for length in [1_199, 1_202] {
+        let wrong = proven(topic().since(TopicLeaf { length, ..leaf }), 0).await.unwrap_err();
+        assert!(wrong.to_string().contains("not one of this topic"), "{length}: {wrong}");
+    }
     let ahead = proven(topic().since(TopicLeaf { length: 1_203, ..leaf }), 0).await.unwrap_err();
     assert!(matches!(ahead, ClientError::TooOld(_)), "{ahead}");
 }

@@ -225,6 +225,7 @@ impl Topic<'_> {
     /// Makes reads leave out the entries that the topic had at `leaf`, which is from
     /// [`ProvenEntries::leaf`]. The topic's hash then needs only the later ones. So a key that may not read
     /// receipts can follow a long or pruned topic. A wrong leaf makes such a read fail, and proves nothing.
+    /// A read that receipts prove uses only the leaf's length.
     #[must_use]
     pub fn since(self, leaf: TopicLeaf) -> Self {
         Self { since: leaf, ..self }

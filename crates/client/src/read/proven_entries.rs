@@ -60,6 +60,11 @@ impl ProvenEntries {
                 leaf.length, wanted.since.length
             )));
         };
+        // With no entries to hash, nothing else would compare the leaves.
+        if hashed == 0 && leaf != wanted.since {
+            let why = "its certified state shows that the earlier leaf is not one of this topic".to_owned();
+            return Err(ClientError::BadAnswer { endpoint: read.endpoint, why });
+        }
         wanted.end = wanted.end.min(leaf.length);
         let are_few = wanted.end.saturating_sub(wanted.from).saturating_mul(HASHED_PER_WANTED) < hashed;
         let by_receipts = wanted.authors || (wanted.hashes && are_few);
