@@ -222,7 +222,9 @@ fn o7_backups_restores_and_later_reopenings_carry_the_entries() {
     drop(Backup::open(&backup, ledger).unwrap());
     assert!(carry(&data, &backup, ledger).unwrap());
     let identity = Identity { ledger, vote: PublicKey([1; 32]), transport: PublicKey([2; 32]) };
-    let fill = |draft: &Path| Ok::<_, Box<dyn std::error::Error>>(restore(&data, draft, (ledger, 256))?);
+    let fill = |draft: &Path| -> Result<Seq, Box<dyn std::error::Error>> {
+        Ok(restore(&data, draft, (ledger, 256), &mut |_| Ok(()), &mut |_, _| {})?)
+    };
     DataDirectory::recover_with(&restored, "m0", &identity, fill).unwrap();
     let entry = |folder: &Path, index| Reopened::open(folder, ledger)?.unwrap().entry(b"t", index);
     assert_eq!(entry(&restored, 2).unwrap().unwrap().height, Seq::new(3));
