@@ -7,6 +7,7 @@ use crate::api::service::{Service, with_blocks};
 use crate::api::submit::MAX_WAIT;
 use crate::pipeline::channel::lock;
 use quorate_api::{receipt_to, receipt_with_id_to, v1};
+use quorate_crypto::transaction_id;
 use quorate_engine::{Answer, Refusal, receipt};
 use quorate_proof::Receipt;
 use quorate_types::{ErrorCode, Seq, TransactionId};
@@ -94,6 +95,10 @@ impl Service {
             return Ok((None, None));
         };
         let outcome = match self.receipt_at(height, index)? {
+            // Nothing proves the index of a restored backup.
+            Some(receipt) if transaction_id(&receipt.transaction.transaction) != id => {
+                return Err(refuse(Reason::Unreadable, "this node's index is wrong: ask another node"));
+            }
             Some(receipt) => {
                 let result = Some(v1::outcome::Result::Receipt(receipt_to(&receipt)));
                 Some(v1::Outcome { txid: id.0.to_vec(), result })

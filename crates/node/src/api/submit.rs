@@ -156,6 +156,10 @@ impl Service {
             }
             Ok(None) => answered(id, answer),
             Ok(Some((height, index))) => match self.receipt_at(height, index) {
+                // Nothing proves the index of a restored backup.
+                Ok(Some(receipt)) if receipt.transaction.transaction.nonce() != submitted.nonce => {
+                    refused(id, ErrorCode::NotReady, 100)
+                }
                 Ok(Some(receipt)) => {
                     let is_same = transaction_id(&receipt.transaction.transaction) == id;
                     let receipt = receipt_to(&receipt);

@@ -63,7 +63,7 @@ impl Service {
         for index in (read.from..length).take(limit) {
             let entry = match place(index)? {
                 Some(place) => last
-                    .entry(place, batch)?
+                    .entry(&read.topic, place, batch)?
                     .zip(last.transaction.as_ref())
                     .map(|((id, entry), transaction)| (place.0, id, transaction.sender, entry)),
                 None => inherited(index)
@@ -103,9 +103,10 @@ impl Service {
 impl LastRead {
     /// Returns the entry at the given `Place`, with the id of its transaction. The callback `batch`
     /// loads the batch for a height. Returns `None` if the block has been removed since the index
-    /// lookup.
+    /// lookup, or if the index is wrong and the place has no entry of the topic `wanted`.
     fn entry<E>(
         &mut self,
+        wanted: &[u8],
         (height, index, operation): Place,
         batch: impl FnOnce(Seq) -> Result<Option<Arc<Batch>>, E>,
     ) -> Result<Option<(TransactionId, Vec<u8>)>, E> {
@@ -122,7 +123,7 @@ impl LastRead {
             });
         }
         Ok(self.transaction.as_ref().and_then(|read| match read.operations.get(operation as usize)? {
-            Operation::Append { entry, .. } => Some((read.id, entry.clone())),
+            Operation::Append { topic, entry } if topic == wanted => Some((read.id, entry.clone())),
             _ => None,
         }))
     }

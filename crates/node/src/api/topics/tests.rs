@@ -34,7 +34,7 @@ fn the_entries_of_one_transaction_are_read_together() {
                 reads.set(reads.get() + 1);
                 Ok::<_, ()>(Some(stored.clone()))
             };
-            let (_, entry) = last.entry((Seq::new(7), 0, operation), batch).unwrap().unwrap();
+            let (_, entry) = last.entry(b"t", (Seq::new(7), 0, operation), batch).unwrap().unwrap();
             assert_eq!(entry[..4], operation.to_be_bytes());
         }
         assert_eq!(reads.get(), 1);
@@ -43,6 +43,14 @@ fn the_entries_of_one_transaction_are_read_together() {
     // Other work on the machine only adds time, so the shortest of several runs counts.
     let [one, all] = [1, 1_000].map(|entries| (0..10).map(|_| time(entries)).min().unwrap());
     assert!(all < one * 200, "all entries took {all:?}, the first alone {one:?}");
+}
+
+#[test]
+fn a_false_index_gives_no_entry_of_another_topic() {
+    let read = |topic: &[u8]| {
+        LastRead::default().entry(topic, (Seq::new(7), 0, 0), |_| Ok::<_, ()>(Some(batch(1)))).unwrap()
+    };
+    assert!(read(b"t").is_some() && read(b"other").is_none());
 }
 
 /// Runs [`first_held`] on a topic of `length` entries, of which the replica has only those in the
