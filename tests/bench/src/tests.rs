@@ -58,6 +58,7 @@ fn a_written_old_ledger_verifies_and_goes_on() {
 }
 
 #[test]
+#[ignore = "starts dozens of nodes; `.ci/full age` runs it"]
 fn every_way_back_is_measured_on_an_old_ledger() {
     let line = "bench age --blocks 200 --epochs 3 --checkpoint-every 8 --step-seconds 120";
     let Command::Age(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
