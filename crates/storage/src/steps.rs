@@ -96,7 +96,8 @@ pub fn prune_at_start<D: Disk>(
     retention: Retention,
 ) -> io::Result<bool> {
     let Some(retain) = retention.least_blocks() else { return Ok(false) };
-    let old = retention.last_old((blocks.first().previous(), blocks.tip()), |height| blocks.time_of(height))?;
+    let old =
+        retention.last_old((blocks.first().previous(), blocks.tip()), |height| blocks.time_of(height))?;
     // The replica asks for no certificates of blocks far below its local checkpoint (M8).
     let certified = blocks.certified().max(local.minus(limits::RECENT_BLOCKS as u64));
     let needed = store.position().unwrap_or(Seq::ZERO).min(local).min(certified);

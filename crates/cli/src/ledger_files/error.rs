@@ -58,7 +58,9 @@ pub enum Cause {
     #[error("{0}")]
     UnknownRules(String),
     /// A replay lacks the blocks up to this one.
-    #[error("its blocks up to {0} were removed: retain-days or retain-blocks is set, or the replica has fetched a state")]
+    #[error(
+        "its blocks up to {0} were removed: retain-days or retain-blocks is set, or the replica has fetched a state"
+    )]
     Pruned(u64),
     /// A replay cannot pass the reopening at this block.
     #[error("the ledger was reopened at block {0}, so no blocks lead from its genesis to its state")]

@@ -162,12 +162,8 @@ impl HistoryThreads {
             let thread = std::thread::Builder::new().name(name.to_owned()).spawn(body);
             thread.expect("the operating system must allow another thread")
         };
-        let keeper = keeper::HistoryKeeper::new(
-            shared.clone(),
-            (network.clone(), core.clone()),
-            retention,
-            stable,
-        );
+        let keeper =
+            keeper::HistoryKeeper::new(shared.clone(), (network.clone(), core.clone()), retention, stable);
         let (served, network) = (shared.clone(), network.clone());
         let threads = vec![
             spawn("history", Box::new(move || keeper.run())),

@@ -131,7 +131,10 @@ fn d10_a_restore_verifies_only_the_certificates_from_which_the_node_starts() {
     assert!(blocks.prune(Seq::new(10)).unwrap());
     let base = blocks.first().previous().get();
     finish(copied(&path, &disk, 40).unwrap(), state(16)).unwrap();
-    Backup::open(&path, LEDGER).unwrap().add_checkpoint(certificate(32, CertificateKind::Checkpoint)).unwrap();
+    Backup::open(&path, LEDGER)
+        .unwrap()
+        .add_checkpoint(certificate(32, CertificateKind::Checkpoint))
+        .unwrap();
     let with_forged = |forged: u64| {
         let (data, mut checked) = (place.path().join(forged.to_string()), Vec::new());
         ["blocks", "wal"].iter().for_each(|name| std::fs::create_dir_all(data.join(name)).unwrap());

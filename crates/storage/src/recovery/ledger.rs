@@ -6,7 +6,9 @@ use super::{
     stable_checkpoint_in,
 };
 use crate::blocks::audit::newest_height;
-use crate::blocks::{self, BlockStore, Disputed, Retention, has_base, remove_places, replace_damaged_dispute};
+use crate::blocks::{
+    self, BlockStore, Disputed, Retention, has_base, remove_places, replace_damaged_dispute,
+};
 use crate::disk::{Disk, SharedDisk};
 use crate::handovers::Handovers;
 use crate::index::stored_entries;
