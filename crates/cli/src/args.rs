@@ -2,6 +2,7 @@
 
 mod environment;
 mod help;
+mod outputs;
 mod slips;
 mod style;
 mod tables;

@@ -4,12 +4,15 @@
 //! A synced draft beside the file takes its name. What a draft cannot stand in for, such as a pipe, is
 //! written in place.
 
+use quorate_proof::sealed::MAX_READERS;
 use quorate_storage::directory::sync_parent;
+use quorate_types::text_file;
 use std::fs::{self, File, Metadata};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
+use zeroize::Zeroizing;
 
 /// The mode of a file that anybody may read, as far as the umask allows.
 pub(crate) const PUBLIC: u32 = 0o666;
@@ -18,16 +21,37 @@ pub(crate) const SECRET: u32 = 0o600;
 const DRAFT_BEGINS: &str = ".quorate-draft-";
 /// As many symbolic links as Linux follows.
 const MAX_LINKS: usize = 40;
+/// Enough for a key with a chain of certificates.
+const MAX_PEM_BYTES: u64 = 1 << 20;
 
 /// Writes to a path that the user has named. Like [`replace`], but respects a file's write
-/// protection and its hard links.
+/// protection and its hard links, and spares what is [`irreplaceable`].
 pub(crate) fn write(path: &Path, bytes: impl AsRef<[u8]>) -> io::Result<()> {
+    if let Some(why) = irreplaceable(path) {
+        return Err(io::Error::new(ErrorKind::AlreadyExists, why));
+    }
     let is_special =
         |old: Metadata| !old.is_file() || old.nlink() > 1 || File::options().write(true).open(path).is_err();
     if path.metadata().is_ok_and(is_special) {
         return fill(&File::create(path)?, bytes.as_ref());
     }
     replace(path, bytes.as_ref(), PUBLIC)
+}
+
+/// Says why no output may take the place of the file at `path`, if it holds a secret key or a box.
+pub(crate) fn irreplaceable(path: &Path) -> Option<&'static str> {
+    let size = path.metadata().ok().filter(Metadata::is_file)?.len();
+    let text = text_file::read(path, MAX_PEM_BYTES).map(Zeroizing::new);
+    if text.is_ok_and(|text| text.contains("PRIVATE KEY-----")) {
+        return Some("the file holds a secret key");
+    }
+    // A box has no tag. "Sealed values" in `docs/reference/formats.md` gives the sizes of its parts.
+    let mut count = [0; 4];
+    File::open(path).ok()?.read_exact(&mut count).ok()?;
+    let wraps = u64::from(u32::from_be_bytes(count));
+    let padded = size.checked_sub(4 + wraps * 1_168 + 16)?;
+    let is_box = (1..=MAX_READERS as u64).contains(&wraps) && padded > 0 && padded.is_multiple_of(256);
+    is_box.then_some("the file is the box of a detached value, and may be its only copy")
 }
 
 /// Replaces the file to which `path` leads, and keeps its owner and mode. A new file gets `mode`.

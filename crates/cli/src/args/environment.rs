@@ -1,6 +1,6 @@
 //! Parses the command line. Some options can also be set through environment variables.
 
-use super::{Cli, help, slips, tables, unused};
+use super::{Cli, help, outputs, slips, tables, unused};
 use crate::output::Format;
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
@@ -59,7 +59,7 @@ impl Cli {
         if cli.global.output == Format::Csv {
             cli.refusal = tables::why_no_csv(&matches);
         }
-        match slips::check(&command, &matches, &arguments) {
+        match outputs::check(&matches).and_then(|()| slips::check(&command, &matches, &arguments)) {
             Ok(warnings) => cli.warnings.extend(warnings),
             Err(failure) => cli.refusal = Some(failure),
         }

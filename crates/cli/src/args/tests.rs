@@ -140,3 +140,30 @@ fn no_option_swallows_another_in_silence() {
         assert!(cli.refusal.is_none() && cli.warnings.is_empty(), "{line}");
     }
 }
+
+#[test]
+fn no_output_overwrites_what_has_another_purpose() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("old"), "{}").unwrap();
+    std::fs::write(folder.path().join("key"), "-----BEGIN ENCRYPTED PRIVATE KEY-----").unwrap();
+    std::fs::hard_link(folder.path().join("old"), folder.path().join("twin")).unwrap();
+    std::os::unix::fs::symlink("new", folder.path().join("link")).unwrap();
+    for (line, is_refused) in [
+        ("kv put k v --for bob --detached ~/new --receipt ~/./new", true),
+        ("kv put k v --for bob --detached ~/new --receipt ~/link", true),
+        ("kv put k v --for @~/old --receipt ~/old", true),
+        ("kv put k --file ~/old --receipt ~/twin", true),
+        ("kv get k --open ~/new --open ~/old --receipt ~/old", true),
+        ("-k ~/old client show a --receipt ~/old", true),
+        ("--genesis ~/old kv get k --receipt ~/old", true),
+        ("kv get k --receipt ~/key", true),
+        ("tx bench --hdr ~/key", true),
+        ("dev --ready-file ~/key", true),
+        ("-k ~/key kv put ~/old ~/old --for bob --detached ~/new --receipt ~/old", false),
+        ("kv put k --file /dev/null --receipt /dev/null", false),
+    ] {
+        let words = line.split(' ').map(|word| word.replace('~', folder.path().to_str().unwrap()));
+        let cli = Cli::read_from(std::iter::once("quorate".to_owned()).chain(words).map(OsString::from));
+        assert_eq!(cli.unwrap().refusal.is_some(), is_refused, "{line}");
+    }
+}

@@ -40,4 +40,6 @@ fn a_secret_is_private_and_overwrites_nothing() {
     assert_eq!(create(&key, b"second", SECRET).unwrap_err().kind(), ErrorKind::AlreadyExists);
     assert_eq!(fs::read(&key).unwrap(), b"first");
     assert_eq!(key.metadata().unwrap().mode() & 0o777, SECRET);
+    fs::write(&key, "-----BEGIN PRIVATE KEY-----").unwrap();
+    assert_eq!(write(&key, "proof").unwrap_err().kind(), ErrorKind::AlreadyExists);
 }
