@@ -183,7 +183,8 @@ fn of_record(record: &KeyRecord, now: LedgerTime) -> Option<Standing> {
     } else {
         let ends = record.ends?;
         let verb = if now < ends { "ends" } else { "ended" };
-        Some(standing("replaced", format!("replaced in block {block}, {verb} {}", time(ends.0))))
+        // The record has only the last change, which may be the end of a later freeze.
+        Some(standing("replaced", format!("replaced in block {block} or earlier, {verb} {}", time(ends.0))))
     }
 }
 

@@ -49,5 +49,8 @@ fn the_state_of_a_key_names_the_block_and_the_time() {
     assert_eq!(record(&|record| (record.removed, record.frozen) = (true, true)), "removed in block 7");
     assert_eq!(record(&|record| record.frozen = true), "frozen since block 7");
     let ends = |at| record(&|record: &mut KeyRecord| record.ends = Some(LedgerTime(at)));
-    assert!(ends(50).starts_with("replaced in block 7, ended 1970") && ends(51).contains(", ends 1970"));
+    assert!(
+        ends(50).starts_with("replaced in block 7 or earlier, ended 1970")
+            && ends(51).contains(", ends 1970")
+    );
 }
