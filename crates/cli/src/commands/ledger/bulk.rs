@@ -14,6 +14,7 @@ mod layout;
 mod listed;
 mod numbers;
 mod objects;
+mod outlet;
 mod reader;
 mod record;
 mod repeats;

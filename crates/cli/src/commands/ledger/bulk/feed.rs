@@ -1,23 +1,18 @@
-//! Hands the records of an input to a writer, and collects the outcomes in the same order.
-//!
-//! A thread of its own reads the input, because a read cannot be interrupted. The command can thus
-//! end while a pipe is silent.
+//! Feeds an input to the ledger, and collects the outcomes in the order of its records.
 
-use super::reader::{Checked, Event, Job, Rules};
-use super::record::{Record, Span};
+use super::outlet::{self, Handed};
+use super::reader::{Event, Job};
+use super::record::Span;
 use super::report::{Report, Stop};
 use super::source::Source;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Progress;
-use quorate_client::{Client, PendingWrite, Writer};
+use quorate_client::Client;
 use quorate_types::{ErrorCode, limits};
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 
-/// How far the reader may be ahead of the outcomes. This bounds the memory, and the wait after Ctrl-C.
-const AHEAD_RECORDS: usize = 16 * limits::MAX_OPERATIONS;
-const AHEAD_BYTES: usize = 8 * limits::MAX_TRANSACTION_BYTES as usize;
 /// While outcomes come without a pause, the progress is drawn once for so many.
 const DRAW_EVERY: u64 = 512;
 
@@ -89,58 +84,6 @@ pub(super) async fn check(context: &Context, job: Job, report: &mut Report) {
     listener.progress.finish();
 }
 
-/// A write, and its share of [`AHEAD_BYTES`].
-type Handed = (PendingWrite, OwnedSemaphorePermit);
-
-/// Hands the records to `writer` until `events` is closed.
-async fn hand_over(rules: Rules, job: Job, writer: Writer, events: mpsc::Sender<Event<Handed>>) {
-    let ahead = std::sync::Arc::new(Semaphore::new(AHEAD_BYTES));
-    let tell = async |mut event: Event<Checked>| {
-        let size = match &event {
-            Event::Write { write, .. } => {
-                (write.record.key.len() + rules.stored_size(&write.record)).min(AHEAD_BYTES)
-            }
-            _ => 0,
-        };
-        let Ok(share) = ahead.clone().acquire_many_owned(size.try_into().unwrap_or(0)).await else {
-            return false;
-        };
-        // A closed channel still delivers into a reserved place. So the command learns of every
-        // write that the writer gets.
-        let Ok(place) = events.reserve().await else { return false };
-        if let (Some(sealer), Event::Write { write, .. }) = (&rules.sealer, &mut event)
-            && let Err(failure) = sealer.seal(&mut write.record, rules.is_topic).await
-        {
-            place.send(Event::Ended(Err(failure)));
-            return false;
-        }
-        place.send(match event {
-            Event::Write {
-                span,
-                write: Checked { record: Record { key, value, .. }, lasts },
-                bytes_read,
-            } => {
-                let write = match lasts {
-                    Some(lasts) => writer.put_for(key, value, lasts),
-                    None if rules.is_topic => writer.append(key, value),
-                    None => writer.put(key, value),
-                };
-                Event::Write { span, write: (write, share), bytes_read }
-            }
-            Event::Begun(unit) => Event::Begun(unit),
-            Event::Note(text) => Event::Note(text),
-            Event::Expired => Event::Expired,
-            Event::Repeated(key) => Event::Repeated(key),
-            Event::Sorting(bytes_read) => Event::Sorting(bytes_read),
-            Event::PartsBegin { from, is_whole } => Event::PartsBegin { from, is_whole },
-            Event::PartsEnd(last) => Event::PartsEnd(last),
-            Event::Ended(end) => Event::Ended(end),
-        });
-        true
-    };
-    rules.read(job, tell).await;
-}
-
 /// Ctrl-C and SIGTERM.
 struct Signals([Signal; 2]);
 
@@ -164,13 +107,9 @@ pub(super) async fn write(context: &Context, client: &Client, job: Job, report: 
     let rules =
         job.rules(client.max_transaction_bytes().try_into().unwrap_or(u32::MAX), client.clock_ahead_ms());
     let mut listener = Listener::new(context, &job.source, report);
-    let (sender, mut events) = mpsc::channel(AHEAD_RECORDS);
-    let (writer, runtime) = (client.writer().stop_on_failure(), tokio::runtime::Handle::current());
     // The writer must outlive the reader, which may end before the last write is sent.
-    let own = writer.clone();
-    std::thread::Builder::new()
-        .spawn(move || runtime.block_on(hand_over(rules, job, own, sender)))
-        .map_err(io)?;
+    let writer = client.writer().stop_on_failure();
+    let mut events = outlet::start(rules, job, writer.clone()).map_err(io)?;
 
     let mut awaited = None;
     let mut exit = None;

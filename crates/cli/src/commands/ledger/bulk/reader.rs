@@ -68,6 +68,7 @@ pub(super) struct Checked {
 }
 
 /// Checks each record before the writer gets it, so that nothing after a bad one is written.
+#[derive(Clone)]
 pub(super) struct Rules {
     pub(super) is_topic: bool,
     pub(super) sealer: Option<Sealer>,
@@ -82,6 +83,17 @@ impl Rules {
         self.sealer.as_ref().map_or(record.value.len(), |sealer| sealer.size(record.value.len()))
     }
 
+    fn left_ms(&self, at: i64) -> i128 {
+        i128::from(at) - i128::from(wall_ms()) - i128::from(self.clock_ahead_ms)
+    }
+
+    /// Keeps the time at which the key of `write` expires, although it has waited since its check.
+    pub(super) fn renew(&self, write: &mut Checked) {
+        if let Some(at) = write.record.expires_ms {
+            write.lasts = Some(Duration::from_millis(u64::try_from(self.left_ms(at)).unwrap_or(0).max(1)));
+        }
+    }
+
     /// Returns `None` for a key that has expired.
     fn check(&self, record: Record) -> Result<Option<Checked>, Fault> {
         let length = record.key.len();
@@ -93,8 +105,7 @@ impl Rules {
                 format!("its key has {length} bytes; at most {} are allowed", rules::newest().max_key_bytes);
             return Err(Fault::new(why, "shorten the key"));
         }
-        let left_ms = |at: i64| i128::from(at) - i128::from(wall_ms()) - i128::from(self.clock_ahead_ms);
-        let lasts = match record.expires_ms.map(|at| u64::try_from(left_ms(at))) {
+        let lasts = match record.expires_ms.map(|at| u64::try_from(self.left_ms(at))) {
             None => self.ttl,
             Some(Err(_) | Ok(0)) => return Ok(None),
             Some(Ok(left)) if rules::newest().expire_ms.contains(&left) => Some(Duration::from_millis(left)),
