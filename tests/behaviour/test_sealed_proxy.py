@@ -160,6 +160,10 @@ def test_the_proxy_opens_only_with_its_reader_keys_and_in_the_right_place(proxy,
     request = {"key": "deal", "stored_hex": made["stored"]}
     proxy.post("open", request, 422)
     assert proxy.post("open", request | {"sealed_on": [old.hex()]})["author"] == made["author"]
+    receipt = Receipt.from_json(proxy.write({"op": "put", "key": "deal", "value_hex": made["stored"]})["receipt"])
+    request = {"proof": other.disclose(receipt, [ann.key], sealed_on=[old]).to_json()}
+    assert "`sealed_on`" in proxy.post("verify", request, 422)["fix"]
+    assert proxy.post("verify", request | {"sealed_on": [old.hex()]})["value"] == "old"
 
     with serving(ledger, ledger.nodes[0]) as without:
         assert "--open FILE" in without.post("open", {"key": "deal", "stored_hex": stored}, 403)["fix"]
@@ -188,6 +192,7 @@ def test_seal_refuses_bad_readers_and_quotes_no_secret(proxy, ledger, me, ann):
         ([me, ""], 400, "readers[1]"),
         ([ann.named], 400, "readers[0]"),
         ([ann.key.to_pem()], 400, "readers[0]"),
+        (ann.key.to_pem(), 400, "expected a sequence"),
         ([me, ledger.new_key("stranger")], 422, "is not registered"),
     ]:
         problem = proxy.post("seal", {"key": "a", "value": MARKER, "readers": readers}, status)

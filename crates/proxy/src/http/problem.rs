@@ -4,6 +4,7 @@ use super::writes::Outcome;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_client::{ClientError, Error, ErrorCode, Reason, SignError};
+use quorate_crypto::discretion::without_secrets;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -42,13 +43,14 @@ pub(super) struct Details {
 pub(super) struct Problem(pub(super) Box<Details>);
 
 impl Problem {
-    /// An error that has no code.
+    /// An error that has no code. All others begin as one, so none quotes a secret key from a request.
     pub(super) fn plain(status: StatusCode, detail: impl Into<String>) -> Self {
+        let detail: String = detail.into();
         Self(Box::new(Details {
             r#type: "about:blank".to_owned(),
             status: status.as_u16(),
             title: status.canonical_reason().unwrap_or("error").to_owned(),
-            detail: detail.into(),
+            detail: without_secrets(&detail),
             code: None,
             fix: None,
             retry_after_ms: (status == StatusCode::SERVICE_UNAVAILABLE).then_some(1_000),

@@ -12,7 +12,7 @@ use axum::http::StatusCode;
 use quorate_client::{
     ErrorCode, Header, LedgerId, ProvenOutcome, StateProof, Transaction, TrustRoot, public_key_to_text,
 };
-use quorate_proof::sealed::{Name, VerifiedDisclosure};
+use quorate_proof::sealed::{DisclosureError, Name, SealError, VerifiedDisclosure};
 use quorate_proof::{Facts, ProofFile, ProofFileError, Subject, VerifiedProof};
 use quorate_types::state::split_namespace;
 use quorate_types::{coord, operation};
@@ -140,6 +140,12 @@ fn refused(error: ProofFileError) -> Problem {
         _ if matches!(error, ProofFileError::Short { .. }) => problem
             .titled("the proxy does not know the proof's epoch")
             .fix("do not trust it yet: send a whole proof, or try again once the proxy's /health passes"),
+        _ if matches!(error, ProofFileError::Disclosure(DisclosureError::Sealed(SealError::Signature))) => {
+            problem.titled("the proof is invalid").fix(
+                "do not trust it; if you know that this ledger was reopened from another, send the file in \
+                 `proof`, and that ledger's id in `sealed_on`",
+            )
+        }
         _ => problem.titled("the proof is invalid").fix("do not trust it"),
     }
 }
