@@ -4,6 +4,7 @@ import json
 import os
 import re
 import subprocess
+import time
 from contextlib import closing
 
 import pytest
@@ -55,6 +56,8 @@ def test_a_value_opens_for_its_readers_and_an_auditor_verifies_it(ledger):
     assert "not sealed for any" in refused(ledger, "carol", "kv get deal --open carol.reader")
     _, value, notes = said(ledger, "bob", "kv get deal --open carol.reader --open bob.reader --receipt r.json")
     assert (value, notes) == (MARKER.encode(), "sealed by alice\n")
+    assert "is sealed" in refused(ledger, "bob", "receipt verify r.json --file genesis.toml")
+    assert "secret key" in refused(ledger, "bob", "kv get deal --receipt bob.reader")
 
     (ledger.folder / "deal.json").write_bytes(run(ledger, "bob", "receipt disclose r.json --open bob.reader"))
     found = json.loads(run(ledger, "carol", "-o json receipt verify deal.json"))
@@ -195,6 +198,19 @@ def test_imports_and_lines_open_and_count_their_size_once_sealed(ledger, tmp_pat
     assert "once it is sealed" in refused(ledger, "alice", f"kv import {table} --records --key-column id --for bob")
     refused(ledger, "bob", "kv get whole/1")
 
+    # Values that are at hand share their blocks, but a line does not wait for the rest of the next.
+    table.write_text("key,value\n" + "".join(f"many/{number},x\n" for number in range(120)))
+    began = time.monotonic()
+    done = json.loads(run(ledger, "alice", f"-o json kv import {table} --for bob"))
+    # A slow machine ends a run each second.
+    assert done["count"] == 120 and done["last_height"] - done["first_height"] < 4 + 3 * (time.monotonic() - began)
+    line = command(ledger, "alice", "topic append rows --lines --for bob")
+    env = {**os.environ, "HOME": str(ledger.folder), "QUORATE_TIMEOUT": f"{PATIENCE_S:.0f}s"}
+    with subprocess.Popen(line, cwd=ledger.folder, env=env, stdin=subprocess.PIPE, bufsize=0) as append:
+        append.stdin.write(b"piped\nhalf")
+        until(lambda: b"piped" in run(ledger, "bob", "topic read rows --open bob.reader"))
+    assert append.returncode == 0
+
 
 def test_a_detached_value_of_10_mib_stores_178_bytes_and_needs_its_own_box(ledger, tmp_path):
     value = os.urandom(10 << 20)
@@ -202,6 +218,8 @@ def test_a_detached_value_of_10_mib_stores_178_bytes_and_needs_its_own_box(ledge
     run(ledger, "alice", f"kv put scan --file {tmp_path}/value --for bob --detached {tmp_path}/1.box")
     assert "exists already" in refused(ledger, "alice", f"kv put scan x --for bob --detached {tmp_path}/1.box")
     run(ledger, "alice", f"kv put name Ann --for bob --detached {tmp_path}/2.box --receipt r.json")
+    assert "is the box" in refused(ledger, "alice", f"kv put scan x --receipt {tmp_path}/1.box")
+    assert "is sealed" in refused(ledger, "bob", f"receipt verify r.json --file {tmp_path}/value")
     assert len(run(ledger, "bob", "kv get scan")) == 178
     assert run(ledger, "bob", f"kv get scan --open bob.reader --detached {tmp_path}/1.box") == value
     assert "does not belong" in refused(ledger, "bob", f"kv get scan --open bob.reader --detached {tmp_path}/2.box")

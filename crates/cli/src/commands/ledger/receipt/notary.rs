@@ -6,6 +6,7 @@ use crate::escape::quoted;
 use crate::failure::{Failure, Result};
 use crate::schema::Hash;
 use quorate_api::json::Bytes;
+use quorate_proof::sealed::is_sealed;
 use quorate_proof::{Subject, TrustRoot};
 use quorate_types::coord::{Op, Put, Staged};
 use quorate_types::effects::{Effect, EffectKind, Setter};
@@ -61,6 +62,9 @@ impl Claim {
                 let find = |effects: &[Effect]| effects.iter().find_map(|effect| self.in_effect(effect));
                 match (find(&standing), find(&overridden)) {
                     (None, Some(lost)) => return Err(self.refused(&lost.overwritten())),
+                    (None, None) if standing.iter().chain(&overridden).any(has_sealed_value) => {
+                        return Err(self.sealed());
+                    }
                     (found, _) => found,
                 }
             }
@@ -79,9 +83,12 @@ impl Claim {
 
     pub(super) fn in_state(&self, subject: &Subject<'_>) -> Result<Found> {
         match subject {
-            Subject::Key { key, value: Some(value), .. } => self
-                .in_write(None, "state", key, self.is_or_holds(value))
-                .ok_or_else(|| self.absent("neither the key nor its value")),
+            Subject::Key { key, value: Some(value), .. } => {
+                match self.in_write(None, "state", key, self.is_or_holds(value)) {
+                    None if is_sealed(value) => Err(self.sealed()),
+                    found => found.ok_or_else(|| self.absent("neither the key nor its value")),
+                }
+            }
             Subject::Key { .. } => Err(self.refused("it proves that a key is absent")),
             Subject::Lease(..) => Err(self.refused("it is about a lock")),
             // Such records also tell of what is removed or only proposed.
@@ -145,6 +152,13 @@ impl Claim {
         self.failure().why(why).fix("give the receipt of the write that has stored the file's SHA-256")
     }
 
+    fn sealed(&self) -> Failure {
+        self.failure().why("a value in it is sealed, and nothing in plain text vouches for the file").fix(
+            "a reader can prove that value, from the receipt of its write: quorate receipt disclose RECEIPT \
+             --open READER_KEY",
+        )
+    }
+
     fn absent(&self, subject: &str) -> Failure {
         self.failure().why(format!("{subject} holds the file's SHA-256, {}", hex::encode(self.hash))).fix(
             "the file was changed, or the proof is for another; to see what it holds: quorate receipt show",
@@ -177,6 +191,14 @@ impl Found {
         let operation = self.operation.map(|at| format!("operation {at}: ")).unwrap_or_default();
         let (hash, name) = (hex::encode(self.hash), quoted(&self.name));
         format!("\n  file     SHA-256 {hash}\n  held by  the {part} of {operation}{kind} {name}")
+    }
+}
+
+fn has_sealed_value(effect: &Effect) -> bool {
+    match &effect.kind {
+        EffectKind::Set(_, value) | EffectKind::Appended { entry: value, .. } => is_sealed(value),
+        EffectKind::Read(Some(found)) => is_sealed(&found.value),
+        _ => false,
     }
 }
 
