@@ -58,10 +58,17 @@ impl Both<'_> {
             };
             let both =
                 || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&arguments)];
-            // Two calls may meet different blocks, or different certificates of one block.
-            let mut tries = std::iter::repeat_with(|| both().map(print)).enumerate();
-            let (_, [old, new]) = tries.find(|(tried, [old, new])| old == new || *tried == 9).unwrap();
-            if old != new {
+            // Two calls may meet different blocks, or different certificates of one block. So any output of one
+            // program may match any of the other.
+            let (mut olds, mut news) = (Vec::new(), Vec::new());
+            let is_same = (0..20).any(|_| {
+                let [old, new] = both().map(print);
+                olds.push(old);
+                news.push(new);
+                olds.iter().any(|old| news.contains(old))
+            });
+            let (old, new) = (olds.pop().unwrap(), news.pop().unwrap());
+            if !is_same {
                 self.differences.push(format!("{format}: {line}\nold: {old:?}\nnew: {new:?}"));
             }
             printed = new.1;
