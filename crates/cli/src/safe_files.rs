@@ -4,7 +4,8 @@
 //! A synced draft beside the file takes its name. What a draft cannot stand in for, such as a pipe, is
 //! written in place.
 
-use quorate_proof::sealed::MAX_READERS;
+use quorate_client::sealed::may_be_box;
+use quorate_crypto::discretion::PEM_MARK;
 use quorate_storage::directory::sync_parent;
 use quorate_types::text_file;
 use std::fs::{self, File, Metadata};
@@ -42,16 +43,13 @@ pub(crate) fn write(path: &Path, bytes: impl AsRef<[u8]>) -> io::Result<()> {
 pub(crate) fn irreplaceable(path: &Path) -> Option<&'static str> {
     let size = path.metadata().ok().filter(Metadata::is_file)?.len();
     let text = text_file::read(path, MAX_PEM_BYTES).map(Zeroizing::new);
-    if text.is_ok_and(|text| text.contains("PRIVATE KEY-----")) {
+    if text.is_ok_and(|text| text.contains(PEM_MARK)) {
         return Some("the file holds a secret key");
     }
-    // A box has no tag. "Sealed values" in `docs/reference/formats.md` gives the sizes of its parts.
-    let mut count = [0; 4];
-    File::open(path).ok()?.read_exact(&mut count).ok()?;
-    let wraps = u64::from(u32::from_be_bytes(count));
-    let padded = size.checked_sub(4 + wraps * 1_168 + 16)?;
-    let is_box = (1..=MAX_READERS as u64).contains(&wraps) && padded > 0 && padded.is_multiple_of(256);
-    is_box.then_some("the file is the box of a detached value, and may be its only copy")
+    let mut first = [0; 4];
+    File::open(path).ok()?.read_exact(&mut first).ok()?;
+    may_be_box(first, usize::try_from(size).ok()?)
+        .then_some("the file is the box of a detached value, and may be its only copy")
 }
 
 /// Replaces the file to which `path` leads, and keeps its owner and mode. A new file gets `mode`.

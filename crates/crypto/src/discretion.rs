@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-const PEM_MARK: &str = "PRIVATE KEY-----";
+/// How the first and the last line of a secret key in PEM end.
+pub const PEM_MARK: &str = "PRIVATE KEY-----";
 /// What a secret key has in PEM, in PEM that is in Base64 again, and as PKCS#8 in Base64.
 const MARKS: [&str; 4] = [PEM_MARK, "LS0tLS1CRUdJTi", "CAQAw", "CAQEw"];
 

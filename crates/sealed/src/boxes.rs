@@ -76,14 +76,21 @@ pub(crate) fn open(
     Ok((*salt, value.to_vec()))
 }
 
+/// Whether `size` bytes that begin with `first` have the size of a box. A box has no tag, so other data can too.
+pub fn may_be_box(first: [u8; 4], size: usize) -> bool {
+    let count = u32::from_be_bytes(first) as usize;
+    (1..=MAX_READERS).contains(&count)
+        && size
+            .checked_sub(first.len() + count * WRAP_BYTES + GCM_TAG_BYTES)
+            .is_some_and(|padded| padded > 0 && padded.is_multiple_of(PADDED_TO))
+}
+
 fn split(boxed: &[u8]) -> Option<(&[Wrap], &[u8])> {
-    let (count, rest) = boxed.split_first_chunk()?;
-    let count =
-        Some(u32::from_be_bytes(*count) as usize).filter(|count| (1..=MAX_READERS).contains(count))?;
-    let (wraps, body) = rest.split_at_checked(count * WRAP_BYTES)?;
-    let wraps = wraps.as_chunks().0;
-    let is_padded = body.len() > PADDED_TO && body.len() % PADDED_TO == GCM_TAG_BYTES;
-    (is_padded && wraps.is_sorted_by(|one, next| one < next)).then_some((wraps, body))
+    let (count, rest) =
+        boxed.split_first_chunk::<4>().filter(|(count, _)| may_be_box(**count, boxed.len()))?;
+    let (wraps, body) = rest.split_at_checked(u32::from_be_bytes(*count) as usize * WRAP_BYTES)?;
+    let wraps: &[Wrap] = wraps.as_chunks().0;
+    wraps.is_sorted_by(|one, next| one < next).then_some((wraps, body))
 }
 
 fn unwrap(wrap: &Wrap, key: &ReaderKey, info: &Digest) -> Option<Zeroizing<Vec<u8>>> {
@@ -101,7 +108,9 @@ fn unpad(padded: &[u8]) -> Option<(&[u8; 32], &[u8])> {
     (padded.len() == padded_size(value.len()) && zeros.iter().all(|byte| *byte == 0)).then_some((salt, value))
 }
 
-const fn padded_size(value: usize) -> usize {
+/// The size of a value of `value` bytes with its salt, length and padding. Sealing adds a size that does not depend
+/// on the value.
+pub const fn padded_size(value: usize) -> usize {
     (HEAD_BYTES + value).next_multiple_of(PADDED_TO)
 }
 

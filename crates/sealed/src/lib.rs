@@ -11,6 +11,7 @@ mod draft;
 mod keys;
 mod opener;
 
+pub use boxes::{may_be_box, padded_size};
 pub use draft::{Draft, Sealed};
 pub use keys::{Reader, ReaderFileError, ReaderKey};
 pub use opener::{Opened, Opener};

@@ -1,4 +1,7 @@
 use super::*;
+use quorate_client::sealed::{Draft, Name, ReaderKey};
+use quorate_crypto::{Ed25519Signer, Signer};
+use quorate_types::LedgerId;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
@@ -42,4 +45,15 @@ fn a_secret_is_private_and_overwrites_nothing() {
     assert_eq!(key.metadata().unwrap().mode() & 0o777, SECRET);
     fs::write(&key, "-----BEGIN PRIVATE KEY-----").unwrap();
     assert_eq!(write(&key, "proof").unwrap_err().kind(), ErrorKind::AlreadyExists);
+}
+
+#[test]
+fn a_box_is_spared_but_no_file_of_another_size() {
+    let (author, readers) = (Ed25519Signer::generate(), [ReaderKey::generate().public()]);
+    let value = Draft::new(LedgerId([1; 32]), &Name::key("k"), author.public_key(), b"v", &readers).unwrap();
+    let (boxed, file) = (value.sign(&author, true).boxed.unwrap(), NamedTempFile::new().unwrap());
+    for (cut, is_spared) in [(0, true), (1, false), (256, false)] {
+        fs::write(file.path(), &boxed[..boxed.len() - cut]).unwrap();
+        assert_eq!(irreplaceable(file.path()).is_some(), is_spared, "{cut}");
+    }
 }

@@ -6,13 +6,8 @@ use crate::commands::ledger::sealing::Seal;
 use crate::context::Context;
 use crate::failure::Result;
 use quorate_client::Client;
-use quorate_client::sealed::{Name, Recipient};
+use quorate_client::sealed::{Name, Recipient, padded_size};
 use std::time::Duration;
-
-/// The size of a value with its salt and length, padded as in "Sealed values" of `docs/reference/formats.md`.
-const fn padded(size: usize) -> usize {
-    (32 + 4 + size).next_multiple_of(256)
-}
 
 #[derive(Clone)]
 pub(super) struct Sealer {
@@ -33,14 +28,14 @@ impl Sealer {
         let found = seal.readers(context, &client).await?;
         let readers = Vec::from_iter(found.iter().cloned().map(Recipient::Reader));
         // The trial also shows, before any input is read, that the key signs and the readers are usable.
-        let overhead = client.seal(&[], &Name::key(""), &readers).await?.len() - padded(0);
+        let overhead = client.seal(&[], &Name::key(""), &readers).await?.len() - padded_size(0);
         Seal::warn_if_left_out(context, &client, &found).await;
         Ok(Some(Self { client, readers, overhead }))
     }
 
     /// The size of a value of `size` bytes once it is sealed.
     pub(super) const fn size(&self, size: usize) -> usize {
-        self.overhead + padded(size)
+        self.overhead + padded_size(size)
     }
 
     /// Replaces the value of `record` with the sealed one.
