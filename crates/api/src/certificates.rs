@@ -10,6 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Parses `file`, which holds either PEM certificates or a single DER certificate.
@@ -29,6 +30,18 @@ pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String>
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     let found = found.map_err(|error| format!("it is damaged: {error}"))?;
     if found.is_empty() { Err(format!("it has no certificate, only {}", contents(&text))) } else { Ok(found) }
+}
+
+/// The labels of the PEM blocks in `file` that [`certificates`] skips, such as `X509 CRL`. A block counts even in
+/// the middle of a line, where joining two files can leave it.
+pub fn skipped_blocks(file: &[u8]) -> Vec<String> {
+    let text = pem(file).unwrap_or_default();
+    let labels = text
+        .split("-----BEGIN ")
+        .skip(1)
+        .filter_map(|rest| Some(rest.lines().next()?.split_once("-----")?.0));
+    let skipped: BTreeSet<&str> = labels.filter(|label| *label != "CERTIFICATE").collect();
+    skipped.into_iter().map(str::to_owned).collect()
 }
 
 /// Reads the private key of a PEM file.

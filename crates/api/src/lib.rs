@@ -29,7 +29,7 @@ pub use convert::{
 };
 
 pub use cause::{Cause, Reason};
-pub use certificates::{certificates, identity, private_key, refusal, usable};
+pub use certificates::{certificates, identity, private_key, refusal, skipped_blocks, usable};
 pub use endpoint::{EndpointError, Tls, causes, endpoint};
 pub use tls_files::TlsFiles;
 

@@ -23,7 +23,7 @@ mod testing;
 mod users;
 
 pub use mirror::{Compacted, Diverged, Event, Item, Mirror, Snapshot, Step, Watch, Written};
-pub use serve::{Address, Handshake, Health, Listener, Stream, warn_of_skipped_blocks};
+pub use serve::{Address, Handshake, Health, Listener, Stream};
 pub use store::{Cache, Error, Limits, Options, StartError, Store};
 pub use users::{Users, UsersError, UsersFile};
 

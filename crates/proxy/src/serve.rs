@@ -4,13 +4,11 @@
 mod authority;
 mod connection;
 mod health;
-mod skipped;
 mod unsent;
 
 pub(crate) use connection::{Connection, Refusals};
 pub use health::Health;
 pub use quorate_api::server::Stream;
-pub use skipped::warn_of_skipped_blocks;
 
 use crate::Store;
 use axum::Router;

@@ -50,6 +50,18 @@ fn a_file_without_a_certificate_is_refused_with_what_it_has() {
 }
 
 #[test]
+fn each_kind_of_block_but_certificates_is_named() {
+    let block = |label: &str| format!("-----BEGIN {label}-----\r\nAAAA\r\n-----END {label}-----\r\n");
+    assert!(skipped_blocks(format!("a comment\n{}", block("CERTIFICATE").repeat(2)).as_bytes()).is_empty());
+    let text = ["CERTIFICATE", "X509 CRL", "TRUSTED CERTIFICATE", "X509 CRL"].map(block).concat();
+    let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let joined = text.replace("\r\n-----BEGIN", "-----BEGIN").into_bytes();
+    for file in [text.as_bytes().to_vec(), wide, joined, [&b"caf\xe9\n"[..], text.as_bytes()].concat()] {
+        assert_eq!(skipped_blocks(&file), ["TRUSTED CERTIFICATE", "X509 CRL"]);
+    }
+}
+
+#[test]
 fn a_certificate_that_clients_refuse_is_named() {
     let now = UnixTime::since_unix_epoch(Duration::from_secs(1_900_000_000));
     let why = |pem: &str| refusal(&certificates(pem.as_bytes()).unwrap(), Some("127.0.0.1"), now);

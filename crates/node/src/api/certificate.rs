@@ -2,7 +2,7 @@
 //! warns the operator before a certificate expires.
 
 use crate::api::chain::{Chain, authorities_expiry_ms};
-use crate::api::tls_setup::{Served, Versions, read_certificates, read_own};
+use crate::api::tls_setup::{Served, Versions, read_authorities, read_certificates, read_own};
 use crate::config::{ApiSection, FileConfig};
 use crate::error::TlsError;
 use crate::pipeline::shared::Shared;
@@ -98,14 +98,15 @@ impl RenewedTls {
         Ok(())
     }
 
-    /// Accepts the clients of the authorities that are in the file `clients` now.
-    fn renew_clients(&self, clients: &Path) -> Result<(), TlsError> {
+    /// Accepts the clients of the authorities that are in the file `clients` now. Returns the labels of its
+    /// other PEM blocks.
+    fn renew_clients(&self, clients: &Path) -> Result<Vec<String>, TlsError> {
         let served = self.served.borrow().clone();
-        let authorities = Some(read_certificates(clients)?);
-        if authorities != served.authorities {
-            self.served.send_replace(Served::new(served.own, authorities, self.versions)?);
+        let (authorities, skipped) = read_authorities(clients)?;
+        if served.authorities.as_ref() != Some(&authorities) {
+            self.served.send_replace(Served::new(served.own, Some(authorities), self.versions)?);
         }
-        Ok(())
+        Ok(skipped)
     }
 }
 
@@ -120,6 +121,8 @@ enum Note {
     Ignored(String),
     /// Clients refuse the certificate that the node serves, for this reason.
     Refused(String),
+    /// TLS skips the PEM blocks with these labels, so a revocation list only seems to shut a client out.
+    Skipped(Vec<String>),
 }
 
 impl Note {
@@ -142,6 +145,12 @@ impl Note {
                 event = "certificate_refused",
                 why,
                 "clients refuse {file}: {why}; to create a certificate that they accept, run: quorate tls add"
+            ),
+            Self::Skipped(labels) => tracing::warn!(
+                event = "pem_skipped",
+                "{file}: the {server} uses only certificates, and ignores the blocks {labels:?}. It knows no \
+                 revocation lists: to shut a client out, replace the authority, or on a proxy remove the \
+                 client from --users"
             ),
         }
     }
@@ -212,7 +221,11 @@ impl Watcher {
         }
         if let Some(tls) = &self.tls {
             if let Some(file) = &tls.clients {
-                notes.extend(tls.renew_clients(file).err().map(|error| ignored(file, &error)));
+                match tls.renew_clients(file) {
+                    Ok(labels) if labels.is_empty() => {}
+                    Ok(labels) => notes.push((file.clone(), Note::Skipped(labels))),
+                    Err(error) => notes.push(ignored(file, &error)),
+                }
                 dates
                     .push((file, tls.served.borrow().authorities.as_deref().and_then(authorities_expiry_ms)));
             }

@@ -1,7 +1,7 @@
 //! Makes the settings of a TLS server from the files that the configuration names.
 
 use crate::error::TlsError;
-use quorate_api::{certificates, private_key, usable};
+use quorate_api::{certificates, private_key, skipped_blocks, usable};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
@@ -38,6 +38,11 @@ fn read<T>(path: &Path, parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<T,
 
 pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     read(path, certificates)
+}
+
+/// Like [`read_certificates`], but also returns the labels of the file's other PEM blocks.
+pub(crate) fn read_authorities(path: &Path) -> Result<(Vec<CertificateDer<'static>>, Vec<String>), TlsError> {
+    read(path, |file| Ok((certificates(file)?, skipped_blocks(file))))
 }
 
 /// Reads a certificate and its key, and checks that they belong together.

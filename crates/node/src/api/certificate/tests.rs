@@ -231,6 +231,20 @@ fn the_log_names_a_certificate_that_clients_refuse_daily() {
     assert_eq!(host("https://[::1]:7238"), Some("::1"));
 }
 
+#[test]
+fn the_log_names_a_revocation_list_among_the_authorities_daily() {
+    let root = make("root-CA", LONG, None);
+    let mut node = Node::new(&[&make("10.0.0.1", LONG, Some(&root))]);
+    node.config.api.tls_clients = node.put("clients.pem", &root.pem);
+    let (_, mut watcher) = node.start();
+    assert!(watcher.check(API, NOW_MS).iter().all(|(_, note)| matches!(note, Note::Valid(_))));
+    let text = format!("{}-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n", root.pem);
+    let said = [(node.put("clients.pem", &text).unwrap(), Note::Skipped(vec!["X509 CRL".to_owned()]))];
+    assert_eq!(watcher.check(API, NOW_MS), said);
+    assert_eq!(watcher.check(API, NOW_MS + 1), []);
+    assert_eq!(watcher.check(API, NOW_MS + DAY_MS), said);
+}
+
 #[tokio::test]
 async fn a_connection_is_closed_once_its_certificate_would_be_refused() {
     let [own, partner] = ["own-CA", "partner-CA"].map(|name| make(name, LONG, None));

@@ -125,9 +125,6 @@ impl PortOptions {
                     .fix("to create a certificate: quorate tls new --host HOST")
             })?;
             tokio::spawn(tls.renew("proxy"));
-            if let Some(path) = &self.tls_clients {
-                tokio::spawn(quorate_proxy::warn_of_skipped_blocks(path.clone()));
-            }
             ports.tls = Some(tls);
         }
         if let Some(path) = &self.users {
