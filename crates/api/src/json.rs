@@ -1,4 +1,4 @@
-//! What the command line and a node's HTTP API print alike.
+//! What the command line and the HTTP APIs of a node and a proxy print alike.
 
 use quorate_types::FailReason;
 use serde::Serialize;

@@ -3,6 +3,7 @@
 
 use super::bytes::{join, needed, split};
 use super::problem::Problem;
+use quorate_api::json::revision;
 use quorate_client::{Lease, Operation, OperationOutput, public_key_to_text};
 use quorate_types::lease::Holder;
 use quorate_types::limits::MAX_OPERATIONS;
@@ -315,10 +316,6 @@ impl From<OperationOutput> for Output {
             }
         }
     }
-}
-
-pub(super) fn revision(height: u64, index: u32) -> String {
-    format!("{height}.{index}")
 }
 
 #[cfg(test)]

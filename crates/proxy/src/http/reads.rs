@@ -3,9 +3,9 @@
 use super::Service;
 use super::body::{Json, Text};
 use super::bytes::{join, needed, split};
-use super::operations::revision;
 use super::problem::Problem;
 use axum::extract::State;
+use quorate_api::json::revision;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_list_request::AppScan;
 use quorate_client::v1::read_local_request::{KvScan, TopicRead};

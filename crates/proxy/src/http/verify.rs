@@ -3,12 +3,13 @@
 use super::Service;
 use super::body::{Json, Text};
 use super::bytes::split;
-use super::operations::{Flat, Held, revision};
+use super::operations::{Flat, Held};
 use super::problem::{Problem, beginning};
 use super::sealing::ledger_ids;
 use super::writes::Outcome;
 use axum::extract::State;
 use axum::http::StatusCode;
+use quorate_api::json::revision;
 use quorate_client::{
     ErrorCode, Header, LedgerId, ProvenOutcome, StateProof, Transaction, TrustRoot, public_key_to_text,
 };

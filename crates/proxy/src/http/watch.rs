@@ -6,7 +6,6 @@
 use super::Service;
 use super::body::to_text;
 use super::bytes::{join, split};
-use super::operations::revision;
 use super::problem::Problem;
 use super::reads::other_than_kv;
 use axum::body::Body;
@@ -14,6 +13,7 @@ use axum::extract::{Query, State};
 use axum::http::{HeaderMap, Uri, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream;
+use quorate_api::json::revision;
 use quorate_client::{
     BlockChanges, Blocks, Changes, Client, ClientError, TransactionResult, VerifiedBlock, public_key_to_text,
 };
