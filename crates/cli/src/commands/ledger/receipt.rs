@@ -110,14 +110,6 @@ impl Whole {
     }
 }
 
-/// Fails if `proof` is short, and `trust` lacks the handovers that it leaves out.
-fn check_beginning(path: &Path, proof: &ProofFile, trust: &TrustRoot) -> Result {
-    proof.check_beginning(trust).map_err(|error| {
-        invalid(path, &error.to_string())
-            .fix("do not trust it yet; name a whole receipt that has these handovers: --handovers FILE")
-    })
-}
-
 pub(crate) fn run(context: &Context, command: &Command) -> Result {
     match command {
         Command::Verify { file, notarised, sealed_on, whole } => {
@@ -178,14 +170,19 @@ fn invalid(path: &Path, why: &str) -> Failure {
     Failure::new(ErrorCode::ReceiptInvalid).what(format!("{} does not verify", path.display())).why(why)
 }
 
-fn refused(path: &Path, ledger: LedgerId, trust: &TrustRoot, why: &str) -> Failure {
-    if ledger == trust.ledger() {
-        return invalid(path, why);
-    }
-    Failure::new(ErrorCode::ReceiptInvalid)
-        .what(format!("{} is the proof of another ledger", path.display()))
-        .why(why)
-        .fix("name the genesis of that ledger: --genesis FILE")
+/// Says why the proof in `path`, which names `ledger`, does not verify, and what to do.
+fn refused(path: &Path, ledger: LedgerId, trust: &TrustRoot, error: &ProofFileError) -> Failure {
+    let (why, is_of_this_ledger) = (error.to_string(), ledger == trust.ledger());
+    let failure = match error {
+        _ if !is_of_this_ledger => Failure::new(ErrorCode::ReceiptInvalid)
+            .what(format!("{} is the proof of another ledger", path.display()))
+            .why(why)
+            .fix("name the genesis of that ledger: --genesis FILE"),
+        ProofFileError::Short { .. } => invalid(path, &why)
+            .fix("do not trust it yet; name a whole receipt that has these handovers: --handovers FILE"),
+        _ => invalid(path, &why),
+    };
+    disclosure::advised(failure, error, is_of_this_ledger)
 }
 
 fn unknown_kind(path: &Path) -> Failure {
@@ -207,16 +204,9 @@ fn verify(
     }
     let trust = whole.trust(context)?;
     let (proof, claim) = (read(path)?, notarised.map(|file| Claim::of(file, &trust)).transpose()?);
-    check_beginning(path, &proof, &trust)?;
     let ledger = proof.ledger();
     let VerifiedProof { facts, signed_by, needed, .. } =
-        proof.verify(&trust, sealed_on).map_err(|error| {
-            disclosure::advised(
-                refused(path, ledger, &trust, &error.to_string()),
-                &error,
-                ledger == trust.ledger(),
-            )
-        })?;
+        proof.verify(&trust, sealed_on).map_err(|error| refused(path, ledger, &trust, &error))?;
     let signed = Signed { names: signed_by, needed, trust: &trust };
     match (facts, claim) {
         (Facts::Receipt(receipt, verified), claim) => {

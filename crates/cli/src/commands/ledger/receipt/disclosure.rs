@@ -1,7 +1,7 @@
 //! `quorate receipt disclose`, and what `receipt verify` says about a disclosure.
 
 use super::documents::{DISCLOSURE_VERIFY, Disclosed};
-use super::{Signed, Whole, check_beginning, read, refused};
+use super::{Signed, Whole, read, refused};
 use crate::commands::ledger::sealing::{Open, does_not_open};
 use crate::context::Context;
 use crate::escape::{for_terminal, quoted};
@@ -38,17 +38,17 @@ pub(super) fn disclose(
             .why(why)
     };
     let proof = read(path)?;
-    check_beginning(path, &proof, &trust)?;
+    let ledger = proof.ledger();
+    proof.check_beginning(&trust).map_err(|error| refused(path, ledger, &trust, &error))?;
     let ProofFile::Receipt(mut receipt) = proof else {
         return Err(cannot("it is not the receipt of a transaction".to_owned()).only_fix(GET_ONE));
     };
     // Whoever gets the disclosure may have only the genesis.
     receipt.handovers.retain(|handover| handover.header.epoch >= trust.members().epoch());
     receipt.handovers = [trust.handovers_to(receipt.certificate.epoch), receipt.handovers].concat();
-    let (ledger, count) =
-        (receipt.header.ledger, receipt.transaction.transaction.operations().map(|all| all.0.len()));
+    let count = receipt.transaction.transaction.operations().map(|all| all.0.len());
     let disclosure = opener.disclose(&trust, receipt, operation).map_err(|error| match error {
-        DisclosureError::Receipt(error) => refused(path, ledger, &trust, &error.to_string()),
+        DisclosureError::Receipt(error) => refused(path, ledger, &trust, &ProofFileError::Receipt(error)),
         DisclosureError::Sealed(error) => does_not_open(&format!("the value in {}", path.display()), error),
         DisclosureError::Ambiguous(2..) | DisclosureError::NoValue(_) => cannot(error.to_string())
             .only_fix("choose one with --operation INDEX, from 0; to list them: quorate receipt show FILE"),
