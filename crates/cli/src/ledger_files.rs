@@ -95,7 +95,15 @@ impl LedgerFiles {
         let kept = kept.ok().and_then(|kept| kept.extent()).map(|(first, last)| {
             format!("blocks {first} to {last} are set aside and not checked; they may be the only copy")
         });
-        entries.into_iter().chain(kept).collect()
+        let first = self.base(trust).ok().flatten().map_or(1, |base| base.first().get());
+        let unindexed = match self.open_state(trust) {
+            Ok(OpenedState::Open(state)) => Some(state.unindexed().get()).filter(|last| *last >= first),
+            _ => None,
+        };
+        let unindexed = unindexed.map(|last| {
+            format!("blocks {first} to {last} are not indexed yet; the node does that while it runs")
+        });
+        entries.into_iter().chain(kept).chain(unindexed).collect()
     }
 
     pub(crate) fn unreadable_blocks(&self, error: std::io::Error) -> AuditError {

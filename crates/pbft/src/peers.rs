@@ -1,6 +1,7 @@
 //! What a replica knows about its peers, and a buffer for messages that arrive too early (R2).
 
 use crate::outbox::Outbox;
+use crate::recovery::catching_up::Shortcut;
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{CheckedMessage, Signer};
@@ -56,6 +57,7 @@ pub(crate) struct BlockFetch {
     /// The turn of the peer in `asked`.
     pub(crate) since: Monotonic,
     pub(crate) until: Monotonic,
+    pub(crate) shortcut: Shortcut,
 }
 
 impl Peers {

@@ -7,12 +7,12 @@
 //!    [`copies`] holds back what may still be on its way, and [`arrivals`] keeps the peer from asking.
 //! 4. [`catching_up`] fetches certified blocks if the replica is further behind. [`fetch`] answers
 //!    such requests from peers.
-//! 5. [`transfer`] installs a fetched state if the peers have removed those blocks.
+//! 5. [`transfer`] installs a fetched state if the peers have removed those blocks, or they are very many.
 //!
 //! [`epochs`] ends the replica's epoch. The host then starts a new replica, which begins at step 1.
 
 pub(crate) mod arrivals;
-mod catching_up;
+pub(crate) mod catching_up;
 pub(crate) mod copies;
 mod epochs;
 mod fetch;

@@ -306,6 +306,8 @@ impl Node {
             state: Arc::new(self.disks.state.clone()),
             sizes: TreeSizes::TINY,
             handovers: &Handovers::new(self.disks.handovers.clone(), ledger),
+            // A simulated replica does not execute the blocks that it has set aside.
+            is_alone: true,
         };
         let mut watched = WatchedLog { log: &mut log, expected_log: &mut self.expected_log };
         let note = |why: &str, _| self.set_aside = (!self.state_was_damaged).then(|| why.to_owned());

@@ -20,6 +20,7 @@ mod opening;
 mod places;
 mod proofs;
 mod reader;
+mod rejoining;
 mod salvage;
 mod sealing;
 mod search;
@@ -53,6 +54,7 @@ pub use kept::KeptBlocks;
 pub use mending::{Mended, mend};
 pub use old::{Keeper, OldBlock, Wanted};
 pub use places::remove_places;
+pub(crate) use places::{check_places, remove_places_from};
 pub(crate) use salvage::{Known, salvage};
 pub(crate) use survey::Survey;
 
@@ -352,9 +354,26 @@ impl<D: Disk> BlockStore<D> {
     /// # Panics
     /// If `header` is not above the tip, or if `header` and `certificate` differ in height.
     pub fn restart_after(&mut self, header: Header, certificate: BlockCertificate) -> io::Result<()> {
+        self.restart_in(self.file + 1, StateProof { header, certificate })
+    }
+
+    /// Like [`BlockStore::restart_after`], but leaves file numbers free for the skipped blocks. The
+    /// files that are set aside can then rejoin the store under their own numbers (D9).
+    pub(crate) fn skip_to(&mut self, proof: StateProof) -> io::Result<()> {
+        /// Enough for 4 TB of blocks, and few enough for 2¹⁶ such steps.
+        const MAX_ROOM: u64 = 1 << 16;
+        let room = proof.header.height.above(self.tip()).min(MAX_ROOM);
+        // One more file may have to take late certificates.
+        self.restart_in(self.file.max(aside::last_number_aside(&self.disk)?) + room + 2, proof)
+    }
+
+    fn restart_in(
+        &mut self,
+        first_file: u64,
+        StateProof { header, certificate }: StateProof,
+    ) -> io::Result<()> {
         assert!(header.height > self.tip(), "the block must be above the last stored one");
         assert_eq!(certificate.height, header.height, "the certificate must be for this block");
-        let first_file = self.file + 1;
         self.begin_at(Base { header, certificate, first_file })?;
         (self.file, self.offset) = (first_file, 0);
         Ok(())

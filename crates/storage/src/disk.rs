@@ -82,6 +82,17 @@ pub trait Disk {
     /// # Errors
     /// If the disk fails.
     fn truncate(&mut self, name: &str, len: u64) -> io::Result<()>;
+
+    /// Gives the content of the file `from` the second name `to`. The two may share their bytes.
+    ///
+    /// # Errors
+    /// If the file `to` exists, or the disk fails.
+    fn link(&mut self, from: &str, to: &str) -> io::Result<()> {
+        let bytes = self.read(from)?;
+        self.create(to, 0)?;
+        self.write_at(to, 0, &bytes)?;
+        self.sync(to)
+    }
 }
 
 /// Replaces a file atomically and durably.
@@ -148,15 +159,6 @@ impl RealDisk {
 
     fn path(&self, name: &str) -> PathBuf {
         self.directory.join(name)
-    }
-
-    /// Gives the file `from` the second name `to`. Copies it on a file system without hard links.
-    pub(crate) fn link(&self, from: &str, to: &str) -> io::Result<()> {
-        let (from, to) = (self.path(from), self.path(to));
-        std::fs::hard_link(&from, &to).or_else(|_| {
-            let mut copy = File::create_new(&to)?;
-            io::copy(&mut File::open(&from)?, &mut copy).and_then(|_| copy.sync_all())
-        })
     }
 
     fn file(&mut self, name: &str) -> io::Result<&File> {
@@ -246,5 +248,14 @@ impl Disk for RealDisk {
 
     fn truncate(&mut self, name: &str, len: u64) -> io::Result<()> {
         self.file(name)?.set_len(len)
+    }
+
+    /// Copies the file on a file system without hard links.
+    fn link(&mut self, from: &str, to: &str) -> io::Result<()> {
+        let (from, to) = (self.path(from), self.path(to));
+        std::fs::hard_link(&from, &to).or_else(|_| {
+            let mut copy = File::create_new(&to)?;
+            io::copy(&mut File::open(&from)?, &mut copy).and_then(|_| copy.sync_all())
+        })
     }
 }

@@ -7,7 +7,8 @@
 //! it covers are pruned.
 //!
 //! Blocks may be added in any order, and more than once. If a key has several records, the record
-//! of the highest block counts.
+//! of the highest block counts. After a repair, the index may lack all blocks up to some height. The
+//! replica then adds them in the background, newest first (D4).
 
 mod entries;
 mod merging;
@@ -105,6 +106,8 @@ struct Contents {
     last_number: u64,
     /// The blocks below this height were pruned at the latest commit.
     first_block: Seq,
+    /// The index may lack the blocks up to this one.
+    lacking: Seq,
     /// The number of the file in which the last topic lookup succeeded. The next lookup tries that
     /// file first, because clients usually read a topic's entries in order.
     topic_file: u64,
@@ -167,9 +170,14 @@ pub struct Index {
 impl Index {
     pub(crate) fn open(folder: &Arc<Folder>, runs: &[RunInfo]) -> io::Result<Self> {
         let last_number = runs.last().map_or(0, |run| run.number);
+        let (lacking, runs) = match runs {
+            [first, runs @ ..] if *first == RunInfo::lacking(first.last) => (first.last, runs),
+            runs => (Seq::ZERO, runs),
+        };
         let runs =
             runs.iter().map(|info| Run::open(folder, *info).map(Arc::new)).collect::<Result<_, _>>()?;
-        let contents = Mutex::new(Contents { runs: Arc::new(runs), last_number, ..Contents::default() });
+        let contents =
+            Mutex::new(Contents { runs: Arc::new(runs), last_number, lacking, ..Contents::default() });
         let (adding, writing) = Default::default();
         Ok(Self { folder: folder.clone(), limits: LIMITS, adding, writing, contents })
     }
@@ -195,6 +203,27 @@ impl Index {
             }
         }
         self.add(records)
+    }
+
+    /// The highest block that the index may lack. It has all stored blocks above that one.
+    pub fn lacking(&self) -> Seq {
+        self.lock().lacking
+    }
+
+    /// Notes that the index may lack the blocks up to `height`. The next commit stores the note.
+    pub fn note_lacking(&self, height: Seq) {
+        let lacking = &mut self.lock().lacking;
+        *lacking = height.max(*lacking);
+    }
+
+    /// Adds the `entries` of block `height`, which [`Index::lacking`] has named.
+    pub fn add_lacking(&self, height: Seq, entries: &[IndexEntry]) -> io::Result<()> {
+        self.add_entries(entries)?;
+        let lacking = &mut self.lock().lacking;
+        if *lacking == height {
+            *lacking = height.previous();
+        }
+        Ok(())
     }
 
     pub(crate) fn add(&self, records: Vec<Record>) -> io::Result<()> {
@@ -279,12 +308,12 @@ impl Index {
     /// still sync the directory.
     pub(crate) fn write(&self, height: Seq, first_block: Seq) -> io::Result<Vec<RunInfo>> {
         let _writing = lock(&self.writing);
-        let (mut new, mut drafts, runs, merging_up_to) = {
+        let (mut new, mut drafts, runs, merging_up_to, lacking) = {
             let contents = &mut *self.lock();
             (contents.lowest_added, contents.first_block) = (None, first_block);
             let new = contents.recent.iter().filter(|(_, place)| place.0 <= height);
             let new: Vec<Record> = new.map(|(key, place)| (*key, *place)).collect();
-            (new, contents.drafts.to_vec(), contents.runs.clone(), contents.merging_up_to)
+            (new, contents.drafts.to_vec(), contents.runs.clone(), contents.merging_up_to, contents.lacking)
         };
         drafts.retain(|draft| draft.lowest <= height);
         let is_kept = |run: &Arc<Run>| run.info.last >= first_block || run.info.number <= merging_up_to;
@@ -302,7 +331,8 @@ impl Index {
             kept.push(writer.finish());
             replaced.extend(merging);
         }
-        let infos = kept.iter().map(|run| run.info).collect();
+        let note = (lacking >= first_block.max(Seq::new(1))).then(|| RunInfo::lacking(lacking));
+        let infos = note.into_iter().chain(kept.iter().map(|run| run.info)).collect();
         let contents = &mut *self.lock();
         contents.runs = Arc::new(kept);
         contents.replaced.append(&mut contents.merged);

@@ -6,7 +6,7 @@ mod epoch;
 mod ledger;
 mod takeover;
 
-use crate::blocks::{BlockStore, Disputed, Known, salvage};
+use crate::blocks::{BlockStore, Disputed, Known, check_places, salvage};
 use crate::disk::Disk;
 use crate::log::LogError;
 use crate::state::{StateStore, is_damage};
@@ -124,7 +124,8 @@ pub fn open_blocks<D: Disk>(
     let durable = if was_fetched(records, opening, position) { local } else { local.max(position) };
     let open = |durable| disk().and_then(|disk| BlockStore::open_with(disk, ledger, file_bytes, durable));
     let proof = store.proof().filter(|proof| proof.header.height == position);
-    let (mut blocks, aside) = match open(durable) {
+    let opened = check_places(&mut disk()?, ledger).and_then(|()| open(durable));
+    let (mut blocks, aside) = match opened {
         Err(damage) if damage.kind() == std::io::ErrorKind::InvalidData => {
             let of_state = store.stored().map(|(state, _)| (state.height, state.header_hash));
             let of_log = epoch::local_certificate(records).map(|local| (local.height, local.header));
@@ -137,6 +138,10 @@ pub fn open_blocks<D: Disk>(
     };
     blocks.pin(proof);
     let installed = finish_install(&mut blocks, store)?;
+    // Another version may have dropped the index records of the blocks that are set aside.
+    if blocks.has_kept_blocks()? {
+        store.index().note_lacking(blocks.first().previous());
+    }
     let opened = if installed && aside == Opened::Intact { Opened::Installed } else { aside };
     Ok((blocks, opened))
 }
@@ -168,7 +173,7 @@ fn finish_install<D: Disk>(blocks: &mut BlockStore<D>, store: &StateStore) -> Re
     match proof.filter(|proof| height == Some(proof.header.height) && proof.header.height > blocks.tip()) {
         None => Ok(false),
         Some(proof) => {
-            blocks.restart_after(proof.header, proof.certificate)?;
+            blocks.skip_to(proof)?;
             Ok(true)
         }
     }
@@ -323,9 +328,8 @@ pub fn recover<D: Disk>(
     not_cut_short(&records, machine.height(), window)?;
     let verified = verify_records(members, verifier, records)?;
     // The replica has finished voting on the blocks up to `settled`. Normally `settled` is the
-    // local checkpoint. If the replica still lacks blocks from before this epoch, `settled` is the
-    // last executed block, because blocks of earlier epochs need no more votes.
-    let settled = if machine.height() < members.after() { machine.height() } else { local };
+    // local checkpoint. Blocks of earlier epochs need no more votes either.
+    let settled = local.max(members.after()).min(machine.height());
     // Blocks far below the local checkpoint count as certified even without their own certificates,
     // because the chain of headers links them to the certified checkpoint (M8).
     let far_below = local.minus(limits::RECENT_BLOCKS as u64);

@@ -14,7 +14,7 @@ mod reader;
 mod scratch;
 
 use crate::disk::{Access, SharedDisk, replace_file};
-use crate::index::{self, Index};
+use crate::index::{self, Index, RunInfo};
 use folder::{Folder, damaged, unreadable};
 use manifest::Manifest;
 use page_files::PageFiles;
@@ -92,26 +92,7 @@ impl StateStore {
             return Err(damaged(String::from_utf8_lossy(&why)));
         }
         let folder = Folder::new(disk, ledger);
-        Self::open_at(Manifest::read(&folder)?, folder, sizes)
-    }
-
-    /// Salvages a store in which only the index is damaged: opens the store and discards the index.
-    /// First reads every page of the state, and fails if the state is damaged too. The store stays
-    /// marked as damaged until the caller calls [`clear_mark`].
-    pub(crate) fn without_index(
-        disk: Arc<dyn SharedDisk>,
-        ledger: LedgerId,
-        sizes: TreeSizes,
-    ) -> io::Result<Self> {
-        let folder = Folder::new(disk, ledger);
-        let manifest = Manifest::read(&folder)?.ok_or_else(|| damaged("no state is stored"))?;
-        manifest.state(&open_pages(&folder, Some(&manifest), sizes, Access::Read)?.1)?.0.tree.verify()?;
-        mark_damaged(&*folder.disk, "the index is incomplete")?;
-        Self::open_at(Some(Manifest { runs: Vec::new(), ..manifest }), folder, sizes)
-    }
-
-    fn open_at(manifest: Option<Manifest>, folder: Arc<Folder>, sizes: TreeSizes) -> io::Result<Self> {
-        let mut by_name = folder.disk.by_name();
+        let manifest = Manifest::read(&folder)?;
         let (pages, empty) = open_pages(&folder, manifest.as_ref(), sizes, Access::Write)?;
         let index = Index::open(&folder, manifest.as_ref().map_or(&[], |manifest| &manifest.runs))?;
         let stored = manifest.as_ref().map(|manifest| manifest.state(&empty)).transpose()?;
@@ -225,6 +206,16 @@ pub fn mark_damaged(disk: &dyn SharedDisk, why: &str) -> io::Result<()> {
     replace_file(&mut *disk.by_name(), DAMAGE_MARK, why.as_bytes())
 }
 
+/// Salvages a store in which only the index is damaged: it then has an index that lacks all blocks. First
+/// reads every page of the state, and fails without a change if the state is damaged too.
+pub(crate) fn discard_index(disk: Arc<dyn SharedDisk>, ledger: LedgerId, sizes: TreeSizes) -> io::Result<()> {
+    let folder = Folder::new(disk, ledger);
+    let manifest = Manifest::read(&folder)?.ok_or_else(|| damaged("no state is stored"))?;
+    manifest.state(&open_pages(&folder, Some(&manifest), sizes, Access::Read)?.1)?.0.tree.verify()?;
+    Manifest { runs: vec![RunInfo::lacking(manifest.height)], ..manifest }.write(&folder)?;
+    clear_mark(&*folder.disk)
+}
+
 /// Empties a store that is marked as damaged. Renames the store's files to `*.damaged`, and deletes
 /// any state that was set aside earlier.
 pub(crate) fn set_aside(shared: &dyn SharedDisk) -> io::Result<()> {
@@ -248,7 +239,9 @@ pub(crate) fn set_aside(shared: &dyn SharedDisk) -> io::Result<()> {
 /// Undoes [`mark_damaged`].
 pub(crate) fn clear_mark(disk: &dyn SharedDisk) -> io::Result<()> {
     let mut disk = disk.by_name();
-    disk.remove(DAMAGE_MARK)?;
+    if disk.list()?.iter().any(|name| name == DAMAGE_MARK) {
+        disk.remove(DAMAGE_MARK)?;
+    }
     disk.sync_directory()
 }
 

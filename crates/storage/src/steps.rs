@@ -6,14 +6,14 @@ use crate::disk::Disk;
 use crate::state::StateStore;
 use crate::state::folder::damaged;
 use crate::transfer::TransferFile;
-use quorate_crypto::header_hash;
+use quorate_crypto::{HashedBatch, header_hash};
 use quorate_ledger::tree::TreeBuilder;
 use quorate_ledger::{
     AdmissionControl, ExecutedBlock, Fetched, Machine, StateProof, StoredState, TransferRecord,
 };
 use quorate_pbft::{Installed, ReplicaStatus};
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::{BlockCertificate, CertifiedBlock, Header, Parameters, Seq, limits};
+use quorate_types::{Block, BlockCertificate, CertifiedBlock, Parameters, Seq, limits};
 use std::io;
 use std::sync::Arc;
 
@@ -23,6 +23,33 @@ use std::sync::Arc;
 /// If the disk fails; the process must then stop (D3).
 pub fn append_executed<D: Disk>(blocks: &mut BlockStore<D>, block: &ExecutedBlock) -> io::Result<()> {
     blocks.append(StoredBlock { block: block.block(), results: block.results.clone() })
+}
+
+/// Executes a block of an earlier epoch that was set aside, and stores it with its verified
+/// `certificate` (D9). Stores the state too if `is_checkpoint`. Returns `false`, with the stores
+/// unchanged and `machine` spoilt, if the block gets another header than it had.
+///
+/// # Errors
+/// If the disk fails, or the state is damaged; the process must then stop (D3).
+pub fn execute_kept<D: Disk>(
+    (blocks, store, machine): (&mut BlockStore<D>, &StateStore, &mut Machine),
+    (stored, certificate): (StoredBlock, Option<BlockCertificate>),
+    is_checkpoint: bool,
+) -> io::Result<bool> {
+    let (Block { header, batch }, height) = (stored.block, machine.height().next());
+    let executed = machine.try_execute(height, batch.map(|batch| Arc::new(HashedBatch::new(batch))))?;
+    if executed.header != header {
+        return Ok(false);
+    }
+    append_executed(blocks, &executed)?;
+    certificate.map_or(Ok(()), |certificate| blocks.append_certificate(certificate))?;
+    store.index().add_block(&executed)?;
+    if is_checkpoint && let Some(state) = machine.take_checkpoint(height)? {
+        blocks.sync()?;
+        store.commit(state, proof_of_state(blocks, height, None)?, Seq::ZERO)?;
+        blocks.seal(height)?;
+    }
+    Ok(true)
 }
 
 /// Builds the proof of the state at `height` from that block's header and `certificate`. Falls back
@@ -139,10 +166,7 @@ pub fn blocks_for_peer<D: Disk>(
 /// creates this value, and its caller must apply it. The reset removes all blocks, and the store
 /// then continues with the first block after the fetched state.
 #[derive(Debug)]
-pub struct BlockStoreRestart {
-    header: Header,
-    certificate: BlockCertificate,
-}
+pub struct BlockStoreRestart(StateProof);
 
 impl BlockStoreRestart {
     /// Removes all blocks from the store. The change is durable when this function returns.
@@ -150,8 +174,21 @@ impl BlockStoreRestart {
     /// # Errors
     /// If the disk fails; the process must then stop (D3).
     pub fn apply<D: Disk>(self, blocks: &mut BlockStore<D>) -> io::Result<()> {
-        blocks.restart_after(self.header, self.certificate)
+        blocks.skip_to(self.0)
     }
+}
+
+/// Sets the stored blocks aside before the state at `height` is installed, since the peers may have
+/// pruned them (D9).
+///
+/// # Errors
+/// If the disk fails; the process must then stop (D3).
+pub fn keep_blocks<D: Disk>(blocks: &mut BlockStore<D>, store: &StateStore, height: Seq) -> io::Result<()> {
+    // The index has only the blocks that this store could read.
+    if blocks.has_kept_blocks()? || !blocks.damaged_files().is_empty() {
+        store.index().note_lacking(height);
+    }
+    blocks.keep_all()
 }
 
 /// Replaces the replica's state with `fetched` (T3). This function first replaces the stored state
@@ -174,7 +211,7 @@ pub fn install(
 ) -> io::Result<(Installed, AdmissionControl)> {
     let Fetched { header, certificate, state } = fetched;
     let proof = StateProof { header: header.clone(), certificate: certificate.clone() };
-    let begin = BlockStoreRestart { header: header.clone(), certificate: certificate.clone() };
+    let begin = BlockStoreRestart(proof.clone());
     if mutant(Mutant::InstallBlocksFirst) {
         begin_blocks(begin)?;
         replace_state(state.clone(), proof)?;

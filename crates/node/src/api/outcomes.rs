@@ -81,6 +81,7 @@ impl Service {
     /// Why the index may lack a transaction that has executed.
     fn why_unindexed(&self) -> Result<Option<&'static str>, Status> {
         Ok(match (self.first_block()? > Seq::new(1), self.shared.index_may_have_gap()) {
+            _ if self.shared.is_indexing() => Some("this replica has yet to index its block"),
             (true, true) => Some("this replica has removed its block, or the block is damaged here"),
             (true, false) => Some("this replica has removed its block"),
             (false, true) => Some("its block is damaged on this replica"),

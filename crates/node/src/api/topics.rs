@@ -47,6 +47,7 @@ impl Service {
         (length, height): (u64, Seq),
     ) -> Result<Vec<TopicEntry>, Status> {
         let (first, has_gap) = (self.first_block()?, self.shared.index_may_have_gap());
+        let is_indexing = self.shared.is_indexing();
         let place = |index| -> Result<Option<Place>, Status> {
             let place = self.look_up(|found| found.topic_entry(&read.topic, index))?;
             Ok(place.filter(|(height, ..)| *height >= first))
@@ -86,6 +87,11 @@ impl Service {
         if entries.is_empty() && read.from < length && is_indexed {
             if let Some(fault) = fault {
                 return Err(refuse(Reason::Unreadable, format!("{fault}: ask another node")));
+            }
+            if is_indexing {
+                let why =
+                    "this replica is still indexing its old blocks: ask another replica, or try again later";
+                return Err(refuse(Reason::BlockDamaged, why));
             }
             // Pruning removes only the oldest entries.
             if has_gap && (first == Seq::new(1) || (read.from > 0 && place(read.from - 1)?.is_some())) {

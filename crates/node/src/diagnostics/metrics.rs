@@ -324,7 +324,7 @@ impl Metrics {
             history_missing_blocks: gauge(
                 r,
                 "history_missing_blocks",
-                "blocks that retain-blocks wants or retain-days may want, below the first stored one",
+                "blocks that retain-blocks wants or retain-days may want, and that the node has yet to fetch or index",
             ),
             last_syncs: LastSyncs::default(),
             peer_connected: family!(r, "peer_connected", "1 if the peer is connected"),

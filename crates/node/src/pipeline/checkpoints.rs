@@ -120,7 +120,7 @@ fn proof_of_state(shared: &Shared, seq: Seq, certificate: Option<BlockCertificat
 fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retention: Retention) {
     let Ok(store) = shared.state_store.with(|store| store.clone()) else { return };
     while let Some(next) = work.recv() {
-        let keeps_whole_index = lock(&shared.history.committing);
+        let index_floor = lock(&shared.history.committing);
         let start = Instant::now();
         match next {
             Work::SyncPages => shared.or_stop(store.sync_pages()),
@@ -135,8 +135,7 @@ fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retenti
                 let seq = state.height;
                 let proof = proof_of_state(shared, seq, certificate);
                 let first = shared.blocks.with(|blocks| blocks.first()).unwrap_or(Seq::ZERO);
-                let first = if *keeps_whole_index { Seq::ZERO } else { first };
-                if shared.or_stop(store.commit(state, proof, first)) {
+                if shared.or_stop(store.commit(state, proof, first.min(*index_floor))) {
                     shared.metrics.state_written(store.take_written_bytes());
                     shared.metrics.synced("state", start.elapsed());
                     retire_blocks(shared, seq, retention);

@@ -82,7 +82,19 @@ impl Shared {
     /// Whether the index may lack the records of a block that the replica should have. An index
     /// that was rebuilt while a block was damaged lacks that block until its file is mended.
     pub(crate) fn index_may_have_gap(&self) -> bool {
-        self.needs_repair() || self.blocks.with(|blocks| !blocks.damaged_files().is_empty()).unwrap_or(true)
+        self.needs_repair()
+            || self.is_indexing()
+            || self.blocks.with(|blocks| !blocks.damaged_files().is_empty()).unwrap_or(true)
+    }
+
+    /// The highest block that the index may lack after a repair.
+    pub(crate) fn unindexed(&self) -> Seq {
+        self.state_store.with(|store| store.index().lacking()).unwrap_or_default()
+    }
+
+    /// Whether stored blocks have yet to be added to the index.
+    pub(crate) fn is_indexing(&self) -> bool {
+        self.blocks.with(|blocks| blocks.first()).is_ok_and(|first| self.unindexed() >= first)
     }
 
     /// Whether the node must repair its state store.

@@ -11,6 +11,7 @@ use crate::pipeline::shared::Shared;
 use bytes::Bytes;
 use quorate_codec::encode_message;
 use quorate_engine::{Action, Answer, Class, Event, Refusal};
+use quorate_ledger::TransferRecord;
 use quorate_network::{Network, Stream};
 use quorate_pbft::Effect;
 use quorate_storage::steps;
@@ -92,6 +93,9 @@ impl Dispatcher {
                 // cannot fetch a state from its peers faster than the disk can store it.
                 if let Err(error) = steps::keep_transfer(&mut lock(&self.shared.transfer), &record) {
                     disk_failed("transfer", &error);
+                }
+                if !matches!(record, TransferRecord::End) {
+                    self.shared.history.part_arrived();
                 }
             }
             Action::Install(fetched) => post(&self.execution, ExecutionInput::Install(fetched)),

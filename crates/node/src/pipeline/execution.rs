@@ -16,8 +16,9 @@ use quorate_engine::Event;
 use quorate_ledger::{ApplicationPanic, ExecutedBlock, LedgerError, Machine, StateProof};
 use quorate_storage::blocks::Retention;
 use quorate_storage::steps::{self, BlockStoreRestart};
-use quorate_storage::{BlockStore, RealDisk, StateStore};
-use quorate_types::{Seq, TransactionResult};
+use quorate_storage::{BlockStore, RealDisk, StateStore, StoredBlock};
+use quorate_types::{BlockCertificate, Seq, TransactionResult};
+use std::io;
 use std::sync::Arc;
 
 /// The stores of the ledger, and the state machine that executes blocks.
@@ -67,6 +68,12 @@ pub(crate) fn run(
                 }
                 shared.set_proven(height);
             }
+            ExecutionInput::Kept(blocks, done) => {
+                execute_kept(&mut machine, shared, &state_store, blocks);
+                post(&done, ());
+            }
+            // The blocks that were set aside have led to this state, and the run is ending.
+            ExecutionInput::Install(fetched) if fetched.header.height <= machine.height() => {}
             ExecutionInput::Install(fetched) => {
                 let installed = install(&mut machine, shared, (&state_store, &checkpoints), *fetched);
                 shared.set_proven(machine.height());
@@ -114,6 +121,38 @@ fn execute(
     block
 }
 
+/// D9: the core takes no blocks of earlier epochs, and learns nothing of these. So the run ends once they
+/// have led to the first state of this epoch.
+fn execute_kept(
+    machine: &mut Machine,
+    shared: &Shared,
+    store: &StateStore,
+    kept: Vec<(StoredBlock, Option<BlockCertificate>)>,
+) {
+    let every = shared.trust.genesis().parameters.checkpoint_every;
+    let _committing = lock(&shared.history.committing);
+    for block in kept {
+        let height = block.0.block.header.height;
+        // A fetched state may have been installed meanwhile.
+        if height != machine.height().next() {
+            return;
+        }
+        if let Err(unknown) = machine.check_rules() {
+            program_too_old(&unknown);
+        }
+        let execute = |blocks: &mut _| {
+            steps::execute_kept((blocks, store, machine), block, height.is_checkpoint(every))
+        };
+        if !shared.or_stop(shared.blocks.with(execute).unwrap_or(Ok(true))) {
+            let why = format!("block {height} got a different header when this replica executed it again");
+            shared.or_stop::<()>(Err(io::Error::new(io::ErrorKind::InvalidData, why)));
+        }
+    }
+    if machine.height() == shared.trust.members().after() {
+        shared.end_run();
+    }
+}
+
 /// Replaces this replica's state with a state fetched from peers (T3).
 fn install(
     machine: &mut Machine,
@@ -128,8 +167,9 @@ fn install(
         Err(LedgerError::Rules(unknown)) => program_too_old(&unknown),
         Err(error) => disk_failed("state", &error),
     }
-    // D9: the peers may have pruned the blocks that this replica has.
-    if let Ok(Err(error)) = shared.blocks.with(BlockStore::keep_all) {
+    if let Ok(Err(error)) =
+        shared.blocks.with(|blocks| steps::keep_blocks(blocks, store, fetched.header.height))
+    {
         disk_failed("blocks", &error);
     }
     let replace_state = |state, proof| {

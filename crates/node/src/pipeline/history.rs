@@ -8,7 +8,7 @@ mod server;
 pub(crate) mod wire;
 
 use crate::pipeline::channel::{Sender, lock};
-use crate::pipeline::inputs::CoreInput;
+use crate::pipeline::inputs::{CoreInput, ExecutionInput};
 use crate::pipeline::shared::Shared;
 use quorate_api::condition::alarm;
 use quorate_api::v1::Alarm;
@@ -34,9 +34,9 @@ const BYTES_PER_SECOND: u32 = 16 << 20;
 pub(crate) struct History {
     mail: Mutex<Mail>,
     changed: Condvar,
-    /// Held while a thread commits to the state store. `true` while the index must keep the records
-    /// of blocks below the first stored one, because those blocks are about to be added.
-    pub(crate) committing: Mutex<bool>,
+    /// Held while a thread commits to the state store. The index must keep its records from this block
+    /// on, even below the first stored one, because those blocks may be added.
+    pub(crate) committing: Mutex<Seq>,
     /// Whether the keeper has listed all the blocks that were set aside.
     knows_kept_blocks: AtomicBool,
 }
@@ -63,6 +63,8 @@ struct Mail {
     /// The first block of the store, when the keeper last looked.
     first: Seq,
     last_old: Seq,
+    /// When a peer last supplied a part of a state.
+    last_part: Option<Instant>,
 }
 
 impl History {
@@ -95,9 +97,15 @@ impl History {
         self.change(|mail| mail.has_news = true);
     }
 
+    /// Reports that a peer has supplied a part of a state.
+    pub(crate) fn part_arrived(&self) {
+        lock(&self.mail).last_part = Some(Instant::now());
+    }
+
     /// Reports that a fetched state is installed, and the former blocks are set aside.
     pub(crate) fn installed(&self) {
         self.knows_kept_blocks.store(false, Ordering::SeqCst);
+        *lock(&self.committing) = Seq::ZERO;
         self.wake();
     }
 
@@ -154,7 +162,8 @@ impl HistoryThreads {
     /// If the operating system fails to spawn a thread.
     pub(crate) fn start(
         shared: &Arc<Shared>,
-        (network, core): (&Network, &Sender<CoreInput>),
+        network: &Network,
+        threads: (Sender<CoreInput>, Sender<ExecutionInput>),
         retention: Retention,
         stable: Option<BlockCertificate>,
     ) -> Self {
@@ -162,8 +171,7 @@ impl HistoryThreads {
             let thread = std::thread::Builder::new().name(name.to_owned()).spawn(body);
             thread.expect("the operating system must allow another thread")
         };
-        let keeper =
-            keeper::HistoryKeeper::new(shared.clone(), (network.clone(), core.clone()), retention, stable);
+        let keeper = keeper::HistoryKeeper::new(shared.clone(), network.clone(), threads, retention, stable);
         let (served, network) = (shared.clone(), network.clone());
         let threads = vec![
             spawn("history", Box::new(move || keeper.run())),

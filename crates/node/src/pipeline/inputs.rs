@@ -1,9 +1,11 @@
 //! The messages that the threads of a node send to each other.
 
+use crate::pipeline::channel::Sender;
 use quorate_crypto::{CheckedMessage, HashedBatch, HashedTransaction, Malformed, Verified};
 use quorate_engine::Event;
 use quorate_ledger::StateProof;
 use quorate_pbft::Waits;
+use quorate_storage::StoredBlock;
 use quorate_types::{BlockCertificate, Epoch, Fetch, Message, ReplicaId, Seq};
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,6 +68,8 @@ pub(crate) enum ExecutionInput {
     Certificate(BlockCertificate),
     /// Replace the executed state with a fetched one (T3).
     Install(Box<StateProof>),
+    /// Execute blocks of earlier epochs that were set aside, and answer when that is done (D9).
+    Kept(Vec<(StoredBlock, Option<BlockCertificate>)>, Sender<()>),
     /// Make all written blocks durable, and end the thread, which returns the open stores.
     Stop,
 }

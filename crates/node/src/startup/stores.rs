@@ -7,6 +7,7 @@ use crate::pipeline::execution::Stores;
 use crate::startup::migration;
 use quorate_ledger::applications;
 use quorate_storage::blocks::{Disputed, KeptBlocks};
+use quorate_storage::directory::is_sealed;
 use quorate_storage::recovery::{self, LedgerSource, Opened, OpenedLedger, Repair};
 use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog};
 use quorate_types::{Genesis, LedgerId, Record};
@@ -63,6 +64,7 @@ pub(crate) fn open(
         state: Arc::new(directory.state().and_then(|path| RealDisk::open(&path)).map_err(NodeError::Disk)?),
         sizes: section.tree_sizes(),
         handovers,
+        is_alone: is_sealed(directory.path()),
     };
     let migrates =
         migration::import(directory, &source.state, (ledger, source.sizes)).map_err(NodeError::Disk)?;
@@ -75,7 +77,7 @@ pub(crate) fn open(
                     "blocks/disputed is damaged. This replica signs no header up to the end of its window"
                 );
             }
-            Repair::Index => "builds its index of transactions again",
+            Repair::Index => "builds its index of transactions again, in the background",
             Repair::Execute => "keeps the files as *.damaged, and executes all blocks again",
             Repair::Fetch => {
                 "sets state and blocks aside, and catches up from its peers and from those blocks"

@@ -148,7 +148,13 @@ pub(crate) fn start(
         handed_over: 0,
     };
     let core_thread = spawn("core", move || core_thread.run(first));
-    let history = HistoryThreads::start(&shared, (&links.network, &core), config.storage.retention(), stable);
+    let history = HistoryThreads::start(
+        &shared,
+        &links.network,
+        (core.clone(), execution.clone()),
+        config.storage.retention(),
+        stable,
+    );
     let state_thread = spawn_state_server(&shared, state_inputs, &core, history);
     let handles = Handles { shared, verify, core, state_server };
     let inbound = spawn_inbound(&handles, peers.events, links, caps);

@@ -1,5 +1,6 @@
 //! How a replica that is behind fetches certified blocks. If peers have removed these blocks, the
-//! replica must fetch the state of a checkpoint instead (K5, T1).
+//! replica must fetch the state of a checkpoint instead (K5, T1). If it lacks very many, it fetches
+//! both, and the quicker way wins.
 
 use crate::normal::weight::crossing_time;
 use crate::outbox::{Outbox, Report};
@@ -7,11 +8,26 @@ use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
-use quorate_types::{Fetch, Message, Notice, Now, ReplicaId, Seq, Status, limits};
+use quorate_types::{Fetch, Message, Monotonic, Notice, Now, ReplicaId, Seq, Status, limits};
 use std::time::Duration;
 
 /// How long one peer supplies blocks. A faulty one could keep a replica just behind the ledger.
 const LONGEST_TURN: Duration = Duration::from_secs(16);
+/// A replica that lacks more blocks than this asks for a state too.
+const FAR_BEHIND: u64 = 8_192;
+/// For how many of [`Tuning::fetch`](crate::Tuning::fetch) a replica without blocks asks only for a state.
+const HEAD_START: u32 = 4;
+
+/// Whether a replica that is catching up asks for a state although its peers have the blocks (T1).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) enum Shortcut {
+    #[default]
+    Unwanted,
+    /// It has asked for one since this time.
+    Wanted(Monotonic),
+    /// It has installed one. Another would be as old again by the time that it arrived.
+    Taken,
+}
 
 impl<S: Signer> Replica<S> {
     /// Starts fetching certified blocks from peers (K5, T1). Called when this replica has fallen
@@ -49,6 +65,7 @@ impl<S: Signer> Replica<S> {
             self.catching_up = false;
             out.report(Report::CaughtUp { at: self.progress.executed() });
         }
+        self.choose_shortcut(now);
         let wanted = self.catching_up || self.peers.fetch.is_wanted;
         if let Some(bytes) = self.peers.fetch.brought.take().filter(|_| wanted) {
             let fetch = &mut self.peers.fetch;
@@ -63,6 +80,25 @@ impl<S: Signer> Replica<S> {
         }
     }
 
+    fn choose_shortcut(&mut self, now: Now) {
+        let committed = self.progress.committed();
+        let lacking = self.progress.stable_checkpoint().above(committed);
+        let is_far = lacking > FAR_BEHIND || (lacking > 0 && committed == Seq::ZERO);
+        self.peers.fetch.shortcut = match self.peers.fetch.shortcut {
+            _ if !self.catching_up => Shortcut::Unwanted,
+            Shortcut::Unwanted if is_far => Shortcut::Wanted(now.monotonic),
+            // The head start begins once there is somebody to ask.
+            Shortcut::Wanted(_) if self.peers.status.is_empty() => Shortcut::Wanted(now.monotonic),
+            unchanged => unchanged,
+        };
+    }
+
+    fn awaits_first_state(&self, now: Now) -> bool {
+        let is_young = |since: Monotonic| now.monotonic < since.plus(self.config.tuning.fetch * HEAD_START);
+        self.progress.committed() == Seq::ZERO
+            && matches!(self.peers.fetch.shortcut, Shortcut::Wanted(since) if is_young(since))
+    }
+
     pub(crate) fn on_fetch_timer(&mut self, now: Now, out: &mut Outbox) {
         if !self.halted && (self.catching_up || self.peers.fetch.is_wanted) {
             self.fetch_blocks(now, out);
@@ -74,6 +110,7 @@ impl<S: Signer> Replica<S> {
         // A peer that has no newer block says nothing, so it is asked several times in its turn.
         self.timers.set(Timer::Fetch, now.monotonic.plus(self.config.tuning.fetch / 4));
         if self.is_before_epoch()
+            || self.awaits_first_state(now)
             || self.progress.committed().above(self.progress.executed()) > limits::FETCH_BLOCKS as u64
         {
             return;
@@ -126,14 +163,14 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether this replica must catch up by fetching a state instead of blocks. That is the case
-    /// if it lacks blocks of earlier epochs, or if f + 1 members report that they have pruned the
-    /// next block it needs. With f + 1 reports, at least one comes from an honest member.
+    /// Whether this replica asks for a state. It must if it lacks blocks of earlier epochs, or if f + 1
+    /// members report that they have pruned the next block it needs. With f + 1 reports, at least one
+    /// comes from an honest member.
     pub(crate) fn needs_state(&self) -> bool {
-        if self.is_before_epoch() {
-            return self.catching_up;
-        }
-        self.catching_up && self.is_pruned(self.progress.committed().next())
+        self.catching_up
+            && (self.is_before_epoch()
+                || self.is_pruned(self.progress.committed().next())
+                || matches!(self.peers.fetch.shortcut, Shortcut::Wanted(_)))
     }
 
     /// T2: whether the last STATUS of `peer` shows that it has no state of this epoch at or above `height`.

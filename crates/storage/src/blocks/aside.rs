@@ -1,8 +1,9 @@
 //! Takes block files out of use without losing them (D9). The files of one occasion form a *set*, and
 //! share a suffix. [`KeptBlocks`](super::KeptBlocks) reads them.
 
-use super::{BlockStore, base, flaws, number_of, places};
-use crate::disk::{Disk, RealDisk};
+use super::places::{self, Head};
+use super::{BlockStore, DAMAGE_MARK, base, flaws, number_of, remove_places};
+use crate::disk::{Disk, replace_file};
 use std::collections::BTreeMap;
 use std::io;
 
@@ -17,6 +18,11 @@ fn is_in_use(name: &str) -> bool {
     number_of(name).is_some() || name == base::NAME
 }
 
+/// Whether the file goes into a set. With its `*.places` file, a block file can rejoin the store unread.
+fn goes_aside(name: &str) -> bool {
+    is_in_use(name) || places::number_of(name).is_some_and(|file| places::name_of(file) == name)
+}
+
 /// The suffix of each set among the files with these `names`, by number.
 pub(crate) fn sets_among(names: &[String]) -> BTreeMap<u32, String> {
     let set_of = |name: &String| {
@@ -25,6 +31,11 @@ pub(crate) fn sets_among(names: &[String]) -> BTreeMap<u32, String> {
         is_in_use(file).then(|| (number, suffix.to_owned()))
     };
     names.iter().filter_map(set_of).collect()
+}
+
+/// The highest number of a block file in any set.
+pub(super) fn last_number_aside<D: Disk>(disk: &D) -> io::Result<u64> {
+    Ok(disk.list()?.iter().filter_map(|name| number_of(name.rsplit_once('.')?.0)).max().unwrap_or(0))
 }
 
 fn new_suffix(names: &[String]) -> String {
@@ -38,7 +49,9 @@ fn new_suffix(names: &[String]) -> String {
 /// # Errors
 /// If the disk fails.
 pub fn set_aside<D: Disk>(disk: &mut D) -> io::Result<()> {
-    places::remove(disk, |_| true)?;
+    if disk.list()?.iter().any(|name| name == DAMAGE_MARK) {
+        remove_places(disk)?;
+    }
     flaws::remove(disk)?;
     let names = disk.list()?;
     let mark = match names.iter().find(|name| name.starts_with(MARK)) {
@@ -51,7 +64,7 @@ pub fn set_aside<D: Disk>(disk: &mut D) -> io::Result<()> {
         }
     };
     let suffix = if mark == MARK { UNNUMBERED } else { &mark[MARK.len()..] };
-    for name in names.iter().filter(|name| is_in_use(name)) {
+    for name in names.iter().filter(|name| goes_aside(name)) {
         disk.rename(name, &format!("{name}{suffix}"))?;
     }
     disk.sync_directory()?;
@@ -64,7 +77,15 @@ pub(crate) fn is_being_set_aside<D: Disk>(disk: &D) -> io::Result<bool> {
     Ok(disk.list()?.iter().any(|name| name.starts_with(MARK)))
 }
 
-impl BlockStore<RealDisk> {
+impl<D: Disk> BlockStore<D> {
+    /// Whether any blocks are set aside.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn has_kept_blocks(&self) -> io::Result<bool> {
+        Ok(last_number_aside(&self.disk)? > 0)
+    }
+
     /// Makes a new set of the present blocks, so that they outlast [`BlockStore::restart_after`]. The
     /// store itself does not change, so a crash does no harm.
     ///
@@ -77,8 +98,16 @@ impl BlockStore<RealDisk> {
         self.sync()?;
         let names = self.disk.list()?;
         let suffix = new_suffix(&names);
-        for name in names.iter().filter(|name| is_in_use(name)) {
+        for name in names.iter().filter(|name| goes_aside(name)) {
             self.disk.link(name, &format!("{name}{suffix}"))?;
+        }
+        let mut done = 0;
+        for end in self.closed.iter().copied().chain(Some(self.end()).filter(|end| end.offset > 0)) {
+            let blocks: Vec<_> = self.blocks.range(done..self.unsealed_up_to(end.file)).copied().collect();
+            let head = Head::of(end.file, end.offset, self.last_sealed().next().plus(done as u64), &blocks);
+            let name = places::name_of(end.file) + &suffix;
+            replace_file(&mut self.disk, &name, &head.encode(self.ledger, &blocks))?;
+            done += blocks.len();
         }
         self.disk.sync_directory()
     }

@@ -1,4 +1,5 @@
-//! Extends the store below its base with blocks from peers (D8), one file at a time.
+//! Extends the store below its base with blocks from peers (D8), one file at a time, until it meets
+//! the files that it has set aside (D9).
 
 use super::base::{self, Base, write_base};
 use super::draft::{self, Draft, FETCHED, NEW_FILE, with_drafts};
@@ -6,6 +7,7 @@ use super::location::BlockLocation;
 use super::mending::{Mended, rewrite};
 use super::old::{Keeper, OldBlock, Wanted, fetch_certificates};
 use super::places::Head;
+use super::rejoining::KeptRun;
 use super::{BlockStore, Entry, FILE_BYTES, name_of, small_file};
 use crate::disk::Disk;
 use quorate_crypto::header_hash;
@@ -35,13 +37,16 @@ struct Fetched {
 }
 
 /// Adds up to one file of blocks below the store's first block, as long as that is above `wanted`.
-/// `disk` is a second handle on the store's directory.
+/// Files that were set aside come back all at once. `disk` is a second handle on the store's directory.
 ///
 /// # Errors
 /// If the disk or `keeper` fails.
 pub fn extend<D: Disk>(disk: &mut D, keeper: &mut impl Keeper<D>, wanted: Seq) -> io::Result<Extended> {
-    let (ledger, file_bytes, old) = keeper
-        .with_store(|store| Ok((store.ledger, store.file_bytes.min(FILE_BYTES), store.base.clone())))?;
+    let (ledger, file_bytes, old) = keeper.with_store(|store| {
+        // A failed attempt may have left files there, which a lower base would bring into use.
+        store.remove_files_before_base()?;
+        Ok((store.ledger, store.file_bytes.min(FILE_BYTES), store.base.clone()))
+    })?;
     let Some(old) = old.filter(|old| old.first() > wanted) else { return Ok(Extended::Further) };
     let top = old.header.height;
     if old.first_file == 1 {
@@ -52,6 +57,11 @@ pub fn extend<D: Disk>(disk: &mut D, keeper: &mut impl Keeper<D>, wanted: Seq) -
         }
         return make_room(disk, keeper);
     }
+    let wanted = match KeptRun::below(disk, (ledger, &old), wanted)? {
+        Some(run) if run.last() < top => run.last().next(),
+        Some(run) if run.rejoin(disk, keeper, &old)? => return Ok(Extended::Further),
+        _ => wanted,
+    };
     let file = old.first_file - 1;
     with_drafts(disk, |disk| {
         let blocks = Draft::create(disk, FETCHED, (ledger, file))?;
@@ -169,13 +179,19 @@ impl<D: Disk> BlockStore<D> {
         // Until the base changes, a start removes the new file.
         draft::replace(&mut self.disk, draft.file, draft.file)?;
         head.write(&mut self.disk, self.ledger, &locations)?;
+        self.begin_with(vec![head], base)
+    }
+
+    /// Puts the durable, sealed files `heads` before the first one, and makes `base` the base.
+    pub(super) fn begin_with(&mut self, heads: Vec<Head>, base: Option<Base>) -> io::Result<()> {
         match &base {
             Some(base) => write_base(&mut self.disk, self.ledger, base)?,
             None => self.disk.remove(base::NAME).and_then(|()| self.disk.sync_directory())?,
         }
         // A dropped file with the same number may have been damaged.
-        self.flaws().remove(&draft.file);
-        self.sealed.insert(0, head);
+        let first_file = super::oldest_kept(&self.base);
+        self.flaws().retain(|file| *file >= first_file);
+        self.sealed.splice(..0, heads);
         self.base = base;
         Ok(())
     }

@@ -3,6 +3,7 @@
 use super::aside::sets_among;
 use super::base::{self, Base, read_base};
 use super::old::{ANSWER_BLOCKS, ANSWER_BYTES, OldBlock, Wanted, matches_header, unless_damaged};
+use super::places::{self, Head};
 use super::search::{Found, parent_of};
 use super::{BlockStore, Entry, StoredBlock, name_of, numbers_on, read_entry};
 use crate::disk::{Disk, Suffixed};
@@ -23,8 +24,17 @@ struct File {
     first: Seq,
     /// The file has no certificate below this one, unless it came more than a file late.
     reach: Seq,
-    /// The file has no block above this one, whose header has this hash.
-    last: (Seq, Digest),
+    /// The file has no block above this one.
+    last: Seq,
+    end: End,
+}
+
+/// What shows the hash of a file's last header.
+#[derive(Clone, Copy)]
+enum End {
+    /// The file is sealed, so nothing is read until the hash is needed.
+    Sealed(Head),
+    Known(Digest),
 }
 
 /// Block files that no store has open, and that may be damaged. A file is read only when one of its
@@ -38,6 +48,7 @@ pub struct KeptBlocks<D> {
     /// The newest set comes first.
     files: Vec<File>,
     bases: Vec<Base>,
+    anchor: Option<(Seq, Digest)>,
     cached: RefCell<VecDeque<(usize, Arc<Found>)>>,
 }
 
@@ -59,39 +70,54 @@ impl<D: Disk> KeptBlocks<D> {
         for suffix in suffixes {
             let set = Suffixed(&disk, &suffix);
             let (base, numbers) = (unless_damaged(read_base(&set, ledger))?, numbers_on(&set)?);
-            let parents: Vec<_> =
-                numbers.iter().map(|number| parent_of(&set, (ledger, *number))).collect::<Result<_, _>>()?;
             let mut first = base.as_ref().map_or(Seq::new(1), Base::first);
-            let mut last = (first.previous(), Digest([0; 32]));
+            let (mut last, mut end) = (first.previous(), End::Known(Digest([0; 32])));
             for (at, &number) in numbers.iter().enumerate() {
                 let reach = first;
-                first = parents[at].map_or(first, |(parent, _)| parent.next());
-                last = match parents[at + 1..].iter().flatten().next() {
-                    Some(parent) => *parent,
-                    None => last_block(&set, (ledger, number), anchor)?.unwrap_or(last),
-                };
-                files.push(File { suffix: suffix.clone(), number, first, reach, last });
+                if let Some(head) = Head::read(&set, ledger, number).filter(|head| head.count > 0) {
+                    (first, last, end) = (head.first, head.last(), End::Sealed(head));
+                } else {
+                    first = parent_of(&set, (ledger, number))?.map_or(first, |(parent, _)| parent.next());
+                    if let Some((height, hash)) = last_of(&set, (ledger, number), &numbers[at + 1..], anchor)?
+                    {
+                        (last, end) = (height, End::Known(hash));
+                    }
+                }
+                files.push(File { suffix: suffix.clone(), number, first, reach, last, end });
             }
             bases.extend(base);
         }
-        Ok(Self { disk, ledger, files, bases, cached: RefCell::default() })
+        Ok(Self { disk, ledger, files, bases, anchor, cached: RefCell::default() })
     }
 
     /// The heights of the lowest and the highest block. Some between them may be missing.
     pub fn extent(&self) -> Option<(Seq, Seq)> {
         let first = self.files.iter().map(|file| file.first).min();
-        first.zip(self.files.iter().map(|file| file.last.0).max())
+        first.zip(self.files.iter().map(|file| file.last).max())
     }
 
     /// The lowest height from which the files reach up to `top` without a gap between them. It is above
     /// `top` if no file covers that block.
     pub fn unbroken_from(&self, top: Seq) -> Seq {
         let mut from = top.next();
-        while let Some(file) = self.files.iter().find(|file| file.first < from && from <= file.last.0.next())
-        {
+        while let Some(file) = self.files.iter().find(|file| file.first < from && from <= file.last.next()) {
             from = file.first;
         }
         from
+    }
+
+    /// The height and hash of the last block of `file`, or of the highest one that can be read.
+    fn top_of(&self, file: &File) -> io::Result<Option<(Seq, Digest)>> {
+        let set = Suffixed(&self.disk, &file.suffix);
+        let hash = match file.end {
+            End::Known(hash) => Some(hash),
+            End::Sealed(head) => head.last_hash(&set, self.ledger)?,
+        };
+        if let Some(hash) = hash {
+            return Ok(Some((file.last, hash)));
+        }
+        let later = Vec::from_iter(numbers_on(&set)?.into_iter().filter(|number| *number > file.number));
+        last_of(&set, (self.ledger, file.number), &later, self.anchor)
     }
 
     fn found(&self, at: usize) -> io::Result<Arc<Found>> {
@@ -101,7 +127,7 @@ impl<D: Disk> KeptBlocks<D> {
             Some((_, found)) => found,
             None => {
                 let set = Suffixed(&self.disk, &file.suffix);
-                Arc::new(Found::in_file(&set, (self.ledger, file.number), Some(file.last))?)
+                Arc::new(Found::in_file(&set, (self.ledger, file.number), self.top_of(file)?)?)
             }
         };
         cached.truncate(CACHED_FILES - 1);
@@ -111,7 +137,7 @@ impl<D: Disk> KeptBlocks<D> {
 
     fn entry(&self, height: Seq, is_block: bool) -> io::Result<Option<Entry>> {
         for (at, file) in self.files.iter().enumerate() {
-            if height < (if is_block { file.first } else { file.reach }) || height > file.last.0 {
+            if height < (if is_block { file.first } else { file.reach }) || height > file.last {
                 continue;
             }
             let (found, set) = (self.found(at)?, Suffixed(&self.disk, &file.suffix));
@@ -125,14 +151,15 @@ impl<D: Disk> KeptBlocks<D> {
     }
 
     /// The block at `height`, unless its batch or results are not those that its header names.
-    pub(crate) fn block(&self, height: Seq) -> io::Result<Option<StoredBlock>> {
+    pub fn block(&self, height: Seq) -> io::Result<Option<StoredBlock>> {
         Ok(match self.entry(height, true)? {
             Some(Entry::Block(stored)) if matches_header(&stored) => Some(stored),
             _ => None,
         })
     }
 
-    pub(crate) fn certificate(&self, height: Seq) -> io::Result<Option<BlockCertificate>> {
+    /// The own certificate of the block at `height`.
+    pub fn certificate(&self, height: Seq) -> io::Result<Option<BlockCertificate>> {
         Ok(match self.entry(height, false)? {
             Some(Entry::Certificate(certificate)) => Some(certificate),
             _ => None,
@@ -141,7 +168,7 @@ impl<D: Disk> KeptBlocks<D> {
 
     /// The heights of the blocks from `from` on, in order within each set. Skips unreadable files.
     pub(crate) fn heights_from(&self, from: Seq) -> impl Iterator<Item = Seq> {
-        let files = (0..self.files.len()).filter(move |at| self.files[*at].last.0 >= from);
+        let files = (0..self.files.len()).filter(move |at| self.files[*at].last >= from);
         let found = files.filter_map(|at| self.found(at).ok());
         found.flat_map(move |found| Vec::from_iter(found.blocks.range(from..).map(|(height, _)| *height)))
     }
@@ -200,29 +227,30 @@ impl<D: Disk> KeptBlocks<D> {
 
     /// Removes the files that have only blocks below `wanted`.
     pub fn remove_below(&mut self, wanted: Seq) -> io::Result<()> {
-        self.remove(|file| file.last.0 < wanted)
+        self.remove(|_, file| file.last < wanted)
     }
 
     /// Removes the files of which `store` has the same blocks, as far as they are not below `wanted`.
     /// Only the store's blocks up to `durable` count.
     pub fn remove_spare(&mut self, store: &BlockStore<D>, wanted: Seq, durable: Seq) -> io::Result<()> {
         let is_whole = store.damaged_files().is_empty();
-        self.remove(|&File { reach, first, last: (last, hash), .. }| {
-            let is_same = || matches!(store.header(last), Ok(Some(header)) if header_hash(&header) == hash);
+        let has = |(height, hash)| matches!(store.header(height), Ok(Some(own)) if header_hash(&own) == hash);
+        self.remove(|kept, file @ &File { reach, first, last, .. }| {
+            let is_same = || kept.top_of(file).is_ok_and(|top| top.is_none_or(has));
             let is_covered = is_whole && store.first() <= reach.max(wanted);
             last <= durable && (last < wanted || (is_covered && (last < first || is_same())))
         })
     }
 
-    fn remove(&mut self, is_spare: impl Fn(&File) -> bool) -> io::Result<()> {
+    fn remove(&mut self, is_spare: impl Fn(&Self, &File) -> bool) -> io::Result<()> {
         for at in (0..self.files.len()).rev() {
-            if !is_spare(&self.files[at]) {
+            if !is_spare(self, &self.files[at]) {
                 continue;
             }
             self.cached.get_mut().clear();
             let File { suffix, number, .. } = self.files.remove(at);
             let base = self.files.iter().all(|file| file.suffix != suffix).then(|| base::NAME.to_owned());
-            for name in base.into_iter().chain([name_of(number)]) {
+            for name in base.into_iter().chain([places::name_of(number), name_of(number)]) {
                 match self.disk.remove(&(name + &suffix)) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                     removed => removed?,
@@ -233,12 +261,18 @@ impl<D: Disk> KeptBlocks<D> {
     }
 }
 
-/// The height and hash of the highest readable block in `file`.
-fn last_block(
+/// The height and hash of the block before the `later` files, or else of the highest readable block in `file`.
+fn last_of(
     disk: &impl Disk,
     file: (LedgerId, u64),
+    later: &[u64],
     anchor: Option<(Seq, Digest)>,
 ) -> io::Result<Option<(Seq, Digest)>> {
+    for number in later {
+        if let Some(parent) = parent_of(disk, (file.0, *number))? {
+            return Ok(Some(parent));
+        }
+    }
     let Some((height, place)) = Found::in_file(disk, file, anchor)?.blocks.pop_last() else {
         return Ok(None);
     };

@@ -5,10 +5,12 @@
 //! The first frame is the [`Head`]. Each further frame holds the locations of one group of blocks.
 
 use super::location::BlockLocation;
-use super::{is_bad_sector, read_part, reader, small_file};
+use super::old::unless_damaged;
+use super::{Entry, is_bad_sector, numbers_on, read_entry, read_part, reader, small_file};
 use crate::disk::{Disk, replace_file};
 use crate::frame::{FrameBinding, OVERHEAD, Position};
-use quorate_types::{LedgerId, Seq};
+use quorate_crypto::header_hash;
+use quorate_types::{Digest, LedgerId, Seq};
 use std::io;
 
 /// The number of blocks whose locations share one frame. The last frame may hold fewer.
@@ -38,7 +40,7 @@ pub(super) fn name_of(file: u64) -> String {
 }
 
 /// Parses the file number from `NNNN.places` or `NNNN.places.new`.
-fn number_of(name: &str) -> Option<u64> {
+pub(super) fn number_of(name: &str) -> Option<u64> {
     let name = name.strip_suffix(".new").unwrap_or(name);
     let number = name.strip_suffix(".places")?.parse().ok()?;
     (name_of(number) == name).then_some(number)
@@ -110,6 +112,11 @@ impl Head {
         ledger: LedgerId,
         blocks: &[BlockLocation],
     ) -> io::Result<()> {
+        replace_file(disk, &name_of(self.end.file), &self.encode(ledger, blocks))
+    }
+
+    /// The content of the `*.places` file.
+    pub(super) fn encode(&self, ledger: LedgerId, blocks: &[BlockLocation]) -> Vec<u8> {
         let numbers = [
             self.first.get(),
             self.count as u64,
@@ -124,7 +131,19 @@ impl Head {
             let payload: Vec<u8> = group.iter().flat_map(|kept| kept.encode()).collect();
             binding.write(bytes.len(), Position::default(), &payload, &mut bytes);
         }
-        replace_file(disk, &name_of(self.end.file), &bytes)
+        bytes
+    }
+
+    /// Reads the hash of the last block's header. `None` if the file has no block, or that one is damaged.
+    pub(super) fn last_hash<D: Disk>(&self, disk: &D, ledger: LedgerId) -> io::Result<Option<Digest>> {
+        let read = self.locations_from(disk, ledger, self.last());
+        let entry = read.and_then(|locations| read_entry(disk, ledger, locations[0].block));
+        Ok(match unless_damaged(entry.map(Some))? {
+            Some(Entry::Block(stored)) if stored.block.header.height == self.last() => {
+                Some(header_hash(&stored.block.header))
+            }
+            _ => None,
+        })
     }
 
     /// Reads the locations of all blocks.
@@ -180,4 +199,24 @@ pub fn remove_places<D: Disk>(disk: &mut D) -> io::Result<()> {
     // directory. `remove` would then find no files and skip its sync. So sync here.
     disk.sync_directory()?;
     remove(disk, |_| true)
+}
+
+/// Like [`remove_places`], but spares the files that have only blocks below `height`.
+pub(crate) fn remove_places_from<D: Disk>(disk: &mut D, ledger: LedgerId, height: Seq) -> io::Result<()> {
+    let is_older = |file: &u64| Head::read(disk, ledger, *file).is_some_and(|head| head.last() < height);
+    let last_older = numbers_on(disk)?.into_iter().rfind(is_older);
+    disk.sync_directory()?;
+    remove(disk, |file| Some(file) > last_older)
+}
+
+/// Reports a `*.places` file that is damaged or missing although a later block file is sealed. Opening
+/// the store would scan all those later files, while a salvage scans only one.
+pub(crate) fn check_places<D: Disk>(disk: &mut D, ledger: LedgerId) -> io::Result<()> {
+    let is_sealed = |file: &u64| Head::read(disk, ledger, *file).is_some();
+    let first = super::oldest_kept(&super::read_base(disk, ledger)?);
+    let mut later = numbers_on(disk)?.into_iter().filter(|file| *file >= first).skip_while(is_sealed);
+    let Some(lost) = later.next().filter(|_| later.any(|file| is_sealed(&file))) else { return Ok(()) };
+    disk.sync_directory()?;
+    super::draft::finish(disk)?;
+    Err(small_file::damaged(&name_of(lost)))
 }

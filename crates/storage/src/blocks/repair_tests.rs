@@ -2,6 +2,7 @@
 
 mod copies;
 mod only_copies;
+mod rejoining;
 
 use super::tests::{LEDGER, certificate};
 use super::*;

@@ -14,6 +14,9 @@ use quorate_types::{Digest, LedgerId, Seq};
 use std::collections::BTreeSet;
 use std::io;
 
+/// The most files that are made for one run of lost blocks.
+const MAX_HOLLOW_FILES: u64 = 256;
+
 /// What a replica knows about its blocks from its log and its state.
 pub(crate) struct Known<'a> {
     /// The blocks up to this height were synced.
@@ -158,7 +161,8 @@ fn add_holes(parts: &mut Vec<Part>, start: (u64, Seq), (file, height): (u64, Seq
     if height <= first {
         return height == first;
     }
-    let count = file.saturating_sub(unused).min(height.above(first));
+    // Thousands of numbers may be unused only because the store has skipped them.
+    let count = file.saturating_sub(unused).min(height.above(first)).min(MAX_HOLLOW_FILES);
     for file in unused..unused + count {
         let share = height.above(first) / (unused + count - file);
         parts.push(Part {

@@ -36,6 +36,12 @@ pub(crate) struct RunInfo {
 }
 
 impl RunInfo {
+    /// Stands for the blocks up to `last`, which the index may lack. It has no file, so versions up to
+    /// 0.3.0 take the index for damaged, and rebuild it.
+    pub(crate) fn lacking(last: Seq) -> Self {
+        Self { number: 0, salt: 0, records: 0, last }
+    }
+
     pub(crate) fn name(&self) -> String {
         format!("{:016}{SUFFIX}", self.number)
     }

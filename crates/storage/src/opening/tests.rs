@@ -365,6 +365,7 @@ fn o6_a_replica_starts_from_stores_whose_beginning_was_interrupted_anywhere() {
                     state: Arc::new(disks.state.clone()),
                     sizes: TreeSizes::TINY,
                     handovers: &Handovers::new(disks.handovers.clone(), ledger),
+                    is_alone: false,
                 };
                 let (mut log, mut found) = SegmentedLog::open(disks.log.clone(), ledger).unwrap();
                 let mut opened =

@@ -7,11 +7,10 @@ use super::{
 };
 use crate::blocks::audit::newest_height;
 use crate::blocks::{
-    self, BlockStore, Disputed, Retention, has_base, remove_places, replace_damaged_dispute,
+    self, BlockStore, Disputed, Retention, has_base, remove_places_from, replace_damaged_dispute,
 };
 use crate::disk::{Disk, SharedDisk};
 use crate::handovers::Handovers;
-use crate::index::stored_entries;
 use crate::log::LogError;
 use crate::state::{self, StateStore, is_damage};
 use crate::steps::prune_at_start;
@@ -39,6 +38,8 @@ pub struct LedgerSource<'a, D> {
     pub state: Arc<dyn SharedDisk>,
     pub sizes: TreeSizes,
     pub handovers: &'a Handovers<D>,
+    /// Whether the replica cannot expect a state from other members, as an archive cannot.
+    pub is_alone: bool,
 }
 
 /// The result of opening a ledger: the block store, the state store, and a [`Machine`] that has
@@ -58,12 +59,12 @@ pub struct OpenedLedger<D> {
 /// How a replica repairs the damage that keeps it from starting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repair {
-    /// Only the state store's index is damaged. The replica rebuilds the index from its blocks.
+    /// Only the state store's index is damaged. The replica starts with an empty one, and adds its old
+    /// blocks in the background.
     Index,
-    /// The replica executes all blocks again.
+    /// The replica executes all blocks again, since it is alone or has no stable checkpoint.
     Execute,
-    /// Blocks that the replica would have to execute are pruned or damaged. It sets the remaining
-    /// blocks aside, and catches up from its peers and from those blocks (D9).
+    /// The replica sets its blocks aside, and catches up from its peers and from those blocks (D9).
     Fetch,
     /// Only the list of disputed heights is damaged. The replica signs no header up to the end of
     /// its window, which covers every height that the list can have named.
@@ -122,12 +123,15 @@ impl<D: Disk> LedgerSource<'_, D> {
         if blocks::is_being_set_aside(&(self.blocks)()?)? {
             return Err(RecoveryError::State(why.to_owned()));
         }
-        let repaired = self.rebuild_index(records, || on_damage(why, Repair::Index));
-        match repaired.and_then(|opened| Ok(OpenedLedger { opened, ..self.open_stores(records)? })) {
-            Err(RecoveryError::State(_)) => {}
-            opened => return opened,
+        let salvaged = state::discard_index(self.state.clone(), self.ledger, self.sizes);
+        let opened = salvaged.map_err(RecoveryError::of_state).and_then(|()| {
+            on_damage(why, Repair::Index);
+            self.open_stores(records)
+        });
+        if !matches!(opened, Err(RecoveryError::State(_))) {
+            return opened;
         }
-        if has_base(&(self.blocks)()?)? {
+        if has_base(&(self.blocks)()?)? || self.prefers_peers(records)? {
             return Err(RecoveryError::State(why.to_owned()));
         }
         on_damage(why, Repair::Execute);
@@ -137,35 +141,9 @@ impl<D: Disk> LedgerSource<'_, D> {
         self.open_stores(records)
     }
 
-    /// Rebuilds the state store's index from the blocks. First verifies that the state itself is
-    /// intact. If it is, calls the callback `begin` before the rebuild starts.
-    fn rebuild_index(&self, records: &[Record], begin: impl FnOnce()) -> Result<Opened, RecoveryError> {
-        const ENTRIES_PER_COMMIT: usize = 100_000;
-        let store = StateStore::without_index(self.state.clone(), self.ledger, self.sizes)
-            .map_err(RecoveryError::of_state)?;
-        let (state, proof) = store.stored().expect("a whole state is stored");
-        begin();
-        let opening = self.handovers.opening(records)?;
-        let (mut blocks, opened) =
-            open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &store, (records, opening))?;
-        let mut count = 0;
-        for height in (blocks.first().get()..=state.height.get()).map(Seq::new) {
-            // A damaged block is indexed when its file is mended.
-            let entries = match blocks.block(height) {
-                Err(error) if is_damage(&error) => continue,
-                stored => stored?.as_ref().map(stored_entries).unwrap_or_default(),
-            };
-            store.index().add_entries(&entries)?;
-            count += entries.len();
-            if count >= ENTRIES_PER_COMMIT {
-                store.commit(state.clone(), proof.clone(), Seq::ZERO)?;
-                count = 0;
-            }
-        }
-        blocks.store_damaged_files()?;
-        store.commit(state, proof, Seq::ZERO)?;
-        state::clear_mark(&*self.state)?;
-        Ok(opened)
+    /// Whether the replica should fetch a state rather than execute all its blocks.
+    fn prefers_peers(&self, records: &[Record]) -> io::Result<bool> {
+        Ok(!self.is_alone && stable_checkpoint_in(records) > Seq::ZERO && self.has_peers()?)
     }
 
     /// Checks that the log has not been truncated. The check compares the log with the blocks, so
@@ -204,18 +182,27 @@ impl<D: Disk> LedgerSource<'_, D> {
     fn open_stores(&self, records: &[Record]) -> Result<OpenedLedger<D>, RecoveryError> {
         match self.open_once(records) {
             // The damage may be in a `*.places` file, which only says where the blocks are. Without
-            // these files, the store scans every block file.
+            // that file, the store scans the block file. A start needs no block below the stored state.
             Err(RecoveryError::Blocks(_)) => {
-                remove_places(&mut (self.blocks)()?)?;
+                let position = self.open_state()?.position().unwrap_or(Seq::ZERO);
+                remove_places_from(&mut (self.blocks)()?, self.ledger, position)?;
                 self.open_once(records)
             }
             opened => opened,
         }
     }
 
+    fn open_state(&self) -> Result<StateStore, RecoveryError> {
+        StateStore::open(self.state.clone(), self.ledger, self.sizes).map_err(RecoveryError::of_state)
+    }
+
     fn open_once(&self, records: &[Record]) -> Result<OpenedLedger<D>, RecoveryError> {
-        let state =
-            StateStore::open(self.state.clone(), self.ledger, self.sizes).map_err(RecoveryError::of_state)?;
+        let state = self.open_state()?;
+        // A replica stores each state right after it has logged that checkpoint.
+        let is_overdue = local_checkpoint_in(records).get() >= self.genesis.parameters.window;
+        if state.position().is_none() && is_overdue && self.prefers_peers(records)? {
+            return Err(RecoveryError::State("the state is missing".to_owned()));
+        }
         let opening = self.handovers.opening(records)?;
         let (mut blocks, opened) =
             open_blocks(self.blocks, (self.ledger, self.block_file_bytes), &state, (records, opening))?;

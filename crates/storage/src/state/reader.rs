@@ -144,6 +144,14 @@ impl StateReader {
         }
     }
 
+    /// The highest block that the index may lack; see [`Index::lacking`].
+    pub fn unindexed(&self) -> Seq {
+        match &self.source {
+            Source::Store(_, index) => index.lacking(),
+            Source::File(..) => Seq::ZERO,
+        }
+    }
+
     /// Verifies the checksums of the index of transactions and topic entries.
     pub fn check_index(&self) -> io::Result<()> {
         match &self.source {

@@ -207,7 +207,7 @@ fn advice(kind: &str) -> (&'static str, &'static str) {
     match kind {
         alarm::HISTORY_GAP => (
             "history",
-            "the replica fetches these blocks by itself; if the gap stays, start or upgrade a member that \
+            "the replica fetches or indexes these blocks by itself; if the gap stays, start or upgrade a member that \
              has them: see 'Gaps in old blocks' in docs/operate/troubleshooting.md",
         ),
         alarm::KEPT_AHEAD => (

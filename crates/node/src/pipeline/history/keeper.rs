@@ -2,16 +2,17 @@
 //! `quorate_storage::blocks`; this module schedules it, paces it, and asks the peers.
 
 mod forks;
+mod indexing;
 mod old_entries;
 mod own_blocks;
 
-use super::gap::Gap;
+use super::gap::{Gap, Progress};
 use super::wire::{Ask, FEATURE, Frame, PIECE_BYTES, Subject, has_feature};
 use super::{BYTES_PER_SECOND, Mail};
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::channel::{Sender, lock};
 use crate::pipeline::disk_space::free_bytes;
-use crate::pipeline::inputs::CoreInput;
+use crate::pipeline::inputs::{CoreInput, ExecutionInput};
 use crate::pipeline::shared::Shared;
 use quorate_crypto::header_hash;
 use quorate_network::Network;
@@ -51,6 +52,7 @@ pub(super) struct HistoryKeeper {
     shared: Arc<Shared>,
     network: Network,
     core: Sender<CoreInput>,
+    execution: Sender<ExecutionInput>,
     /// The certificate of the stable checkpoint with which the run began.
     stable: Option<BlockCertificate>,
     own: own_blocks::OwnBlocks,
@@ -61,6 +63,7 @@ pub(super) struct HistoryKeeper {
     /// The first block and the period of ledger time for which the last old block was found.
     aged: Option<(Seq, u64)>,
     gap: Gap,
+    progress: Progress,
     looked: Instant,
     /// The first block at the time when no other member had the block before it.
     gone_below: Option<Seq>,
@@ -89,7 +92,8 @@ impl HistoryKeeper {
     /// Also publishes the gap, so that the node's first status shows it.
     pub(super) fn new(
         shared: Arc<Shared>,
-        (network, core): (Network, Sender<CoreInput>),
+        network: Network,
+        (core, execution): (Sender<CoreInput>, Sender<ExecutionInput>),
         retention: Retention,
         stable: Option<BlockCertificate>,
     ) -> Self {
@@ -98,13 +102,15 @@ impl HistoryKeeper {
             shared,
             network,
             core,
+            execution,
             stable,
-            own: Default::default(),
+            own: own_blocks::OwnBlocks::new(now),
             entries: Default::default(),
             uncompared: BTreeSet::new(),
             retention,
             aged: None,
             gap: Gap::default(),
+            progress: Progress::default(),
             looked: now,
             gone_below: None,
             all_lack: false,
@@ -135,7 +141,7 @@ impl HistoryKeeper {
                 self.entries.hurry();
             }
             let is_supplying = self.work(BYTES_PER_SECOND, |_, keeper| {
-                keeper.look_at_own_blocks().and_then(|()| keeper.supply_own_blocks())
+                keeper.look_at_own_blocks().and_then(|()| keeper.use_own_blocks())
             });
             if self.look().is_err() {
                 return;
@@ -161,6 +167,7 @@ impl HistoryKeeper {
                 pause = if is_busy { RETRY.0 } else { (2 * pause).min(RETRY.1) };
                 next_repair = Instant::now() + if is_busy { Duration::ZERO } else { pause / 2 };
             }
+            is_busy |= self.index_lacking_blocks();
             if !is_busy && Instant::now() >= next_pass {
                 let current = pass.get_or_insert_with(|| self.begin_pass());
                 is_busy = self.check_next(current);
@@ -192,12 +199,15 @@ impl HistoryKeeper {
         let retained = self.retention.least_blocks().map_or(Seq::ZERO, |retain| tip.minus(retain));
         let retained = retained.min(self.find_last_old(first, tip)?);
         let wanted = retained.max(self.shared.opening().unwrap_or_default()).next();
-        (self.gap, self.looked) = (Gap { damaged, wanted, first }, Instant::now());
-        self.shared.metrics.history_gap(self.gap.damaged.len(), self.gap.missing());
+        let unindexed = self.shared.unindexed();
+        (self.gap, self.looked) = (Gap { damaged, wanted, first, unindexed }, Instant::now());
+        self.shared.metrics.history_gap(self.gap.damaged.len(), self.gap.blocks(false));
+        let are_gone = self.gone_below == Some(first);
+        let outlook = self.progress.observe(self.gap.blocks(are_gone), self.looked);
         let kept_ahead = self.kept_ahead();
         let mut mail = lock(&self.shared.history.mail);
         mail.kept_ahead = kept_ahead;
-        (mail.alarm, mail.first) = (self.gap.alarm(self.gone_below == Some(first)), first);
+        (mail.alarm, mail.first) = (self.gap.alarm(are_gone, outlook), first);
         Ok(())
     }
 
@@ -269,9 +279,8 @@ impl HistoryKeeper {
             self.shared.history.wait(Instant::now() + LOOK_INTERVAL, |_| false);
             return self.shared.disk_alarm().is_none();
         }
-        *lock(&self.shared.history.committing) = true;
+        *lock(&self.shared.history.committing) = Seq::ZERO;
         let extended = self.work(BYTES_PER_SECOND, |disk, keeper| blocks::extend(disk, keeper, wanted));
-        *lock(&self.shared.history.committing) = false;
         if extended == Some(Extended::Lacks) && self.all_lack && self.gone_below.replace(first) != Some(first)
         {
             tracing::warn!(event = "blocks_unavailable", %first, "no other member has the blocks below {first}; to read them, use a backup");
@@ -460,7 +469,7 @@ impl Keeper<RealDisk> for HistoryKeeper {
         let free =
             self.shared.directory.with(|directory| free_bytes(directory.path())).map_err(|_| stopping())?;
         // Only a repair writes, and it must leave the last space to the log.
-        if self.pace.0 == BYTES_PER_SECOND && free.is_ok_and(|free| free < MIN_FREE_BYTES) {
+        if self.pace.0 != CHECKED_BYTES_PER_SECOND && free.is_ok_and(|free| free < MIN_FREE_BYTES) {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk is nearly full"));
         }
         Ok(())
@@ -484,7 +493,7 @@ impl Keeper<RealDisk> for HistoryKeeper {
         let store = self.shared.state_store.with(|store| store.clone()).map_err(|_| stopping())?;
         let _committing = lock(&self.shared.history.committing);
         // A start indexes the blocks above the stored state again.
-        if std::mem::take(&mut self.has_unstored_index)
+        if (std::mem::take(&mut self.has_unstored_index) || store.index().lacking() > Seq::ZERO)
             && let Some((state, proof)) = store.stored()
         {
             self.unless_state_damaged(|| store.commit(state, proof, Seq::ZERO))?;

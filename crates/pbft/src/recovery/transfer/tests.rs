@@ -7,10 +7,15 @@ use std::time::Duration;
 /// Members 0 to 2 execute `blocks` blocks without member 3. Then member 3 learns of their
 /// checkpoints, but gets no blocks.
 fn behind(blocks: u64) -> Cluster {
+    behind_after(0, blocks)
+}
+
+/// Like [`behind`], but member 3 has executed the first `had` blocks.
+fn behind_after(had: u64, blocks: u64) -> Cluster {
     let mut cluster = Cluster::new(4);
     for number in 0..blocks {
         cluster.request(1, transaction(1, number));
-        cluster.deliver_if(|_, to, _| to != id(3));
+        cluster.deliver_if(|_, to, _| to != id(3) || number < had);
     }
     // Deliver the STATUS messages and everything that peers resend, except blocks.
     for _ in 0..30 {
@@ -47,7 +52,7 @@ fn installed(cluster: &Cluster, seq: u64) -> Installed {
 
 #[test]
 fn t1_a_state_is_needed_once_an_honest_member_has_no_blocks_left() {
-    let mut cluster = behind(12);
+    let mut cluster = behind_after(1, 12);
     assert!(!cluster.status(3).needs_state);
     pruned(&mut cluster, 0, 9);
     assert!(!cluster.status(3).needs_state, "one member may lie");
@@ -59,6 +64,21 @@ fn t1_a_state_is_needed_once_an_honest_member_has_no_blocks_left() {
     // peer has pruned blocks.
     let _ = cluster.hand(0, 1, Message::Notice(Notice::Pruned { first: Seq::new(100) }));
     assert!(!cluster.status(1).needs_state);
+}
+
+#[test]
+fn t1_a_replica_without_blocks_asks_for_a_state_first_and_takes_blocks_if_none_comes() {
+    let mut cluster = Cluster::new(4);
+    cluster.crash(3);
+    for number in 0..40 {
+        cluster.request(0, transaction(1, number));
+        cluster.deliver_all();
+    }
+    cluster.start(3);
+    assert!(cluster.run_until(Duration::from_secs(1), |cluster| cluster.status(3).needs_state));
+    assert!(!cluster.run_until(Duration::from_secs(1), |cluster| cluster.executed(3) > 0));
+    assert!(cluster.run_until(Duration::from_secs(10), |cluster| cluster.executed(3) == 40));
+    assert!(!cluster.status(3).needs_state);
 }
 
 #[test]

@@ -15,6 +15,7 @@ const TIP: Seq = Seq::new(18);
 struct Replica {
     genesis: Genesis,
     disks: SimulatedDisks,
+    is_alone: bool,
 }
 
 fn vote(seq: u64) -> Record {
@@ -35,7 +36,7 @@ impl Replica {
         let mut genesis = Genesis::new("repairs", LedgerTime(1), (0..members).map(member).collect());
         (genesis.parameters.checkpoint_every, genesis.parameters.window) = (8, 16);
         genesis.allow_crash_only = members == 1;
-        let replica = Self { genesis, disks: SimulatedDisks::default() };
+        let replica = Self { genesis, disks: SimulatedDisks::default(), is_alone: false };
         let OpenedLedger { mut blocks, state, mut machine, .. } = replica.start().unwrap().0;
         let (epoch, kind) = (Epoch::ZERO, CertificateKind::Checkpoint);
         for height in (1..=TIP.get()).map(Seq::new) {
@@ -95,6 +96,7 @@ impl Replica {
             state: Arc::new(self.disks.state.clone()),
             sizes: TreeSizes::TINY,
             handovers: &Handovers::new(self.disks.handovers.clone(), ledger),
+            is_alone: self.is_alone,
         };
         let ((mut log, mut records), mut repair) = (self.log()?, None);
         let opened = source.open((&mut log, &mut records), |_, how| repair = Some(how))?;
@@ -102,7 +104,7 @@ impl Replica {
     }
 
     fn fork(&self) -> Self {
-        Self { genesis: self.genesis.clone(), disks: self.disks.fork() }
+        Self { genesis: self.genesis.clone(), disks: self.disks.fork(), is_alone: self.is_alone }
     }
 
     /// Returns copies of the replica, each with a different kind of damage to its state.
@@ -146,8 +148,8 @@ impl Replica {
 }
 
 #[test]
-fn d4_a_damaged_state_is_rebuilt_from_the_blocks() {
-    for replica in [1, 4].map(|members| Replica::new(members, false)) {
+fn d4_a_replica_that_is_alone_rebuilds_its_state_from_the_blocks() {
+    for replica in [Replica::new(1, false), Replica { is_alone: true, ..Replica::new(4, false) }] {
         let ((before, repair), records) = (replica.start().unwrap(), replica.log().unwrap().1);
         assert_eq!((repair, before.machine.height()), (None, TIP));
         let check = |replica: &Replica| {
@@ -179,14 +181,26 @@ fn is_ready_to_fetch(replica: &Replica) {
 }
 
 #[test]
-fn d4_a_pruned_replica_fetches_a_state_and_keeps_its_votes() {
-    let replica = Replica::new(4, true);
-    let mut lost = replica.fork();
-    lost.disks.state = SimulatedDisk::new();
-    for damaged in replica.damaged().into_iter().chain([lost]) {
-        assert_eq!([(); 2].map(|()| damaged.start().unwrap().1), [Some(Repair::Fetch), None]);
-        damaged.after_any_cut(is_ready_to_fetch);
+fn d4_a_replica_with_peers_fetches_a_state_and_keeps_its_votes() {
+    for mut replica in [true, false].map(|is_pruned| Replica::new(4, is_pruned)) {
+        let damaged = replica.damaged();
+        replica.disks.state = SimulatedDisk::new();
+        for damaged in damaged.into_iter().chain([replica]) {
+            assert_eq!([(); 2].map(|()| damaged.start().unwrap().1), [Some(Repair::Fetch), None]);
+            damaged.after_any_cut(is_ready_to_fetch);
+        }
     }
+}
+
+#[test]
+fn d8_a_damaged_places_file_costs_a_start_only_its_own_block_file() {
+    let replica = Replica::new(4, false);
+    replica.disks.blocks.flip("0000000000000001.places", 20, 0);
+    replica.disks.blocks.make_unreadable("0000000000000002.blk", 60);
+    let (opened, repair) = replica.start().unwrap();
+    assert_eq!((repair, opened.blocks.damaged_files()), (None, vec![]), "the start has read file 2");
+    assert!(opened.blocks.block(Seq::new(1)).unwrap().is_some());
+    assert_eq!(replica.start().unwrap().0.opened, Opened::Intact);
 }
 
 #[test]
@@ -272,9 +286,22 @@ fn d8_a_replica_that_has_lost_its_disputed_heights_abstains_for_a_window() {
 fn d4_a_whole_state_survives_damage_to_the_index() {
     let replica = Replica::new(1, true);
     state::mark_damaged(&replica.disks.state, "an index file is damaged").unwrap();
-    let check = |replica: &Replica| assert_eq!(replica.start().unwrap().0.machine.height(), TIP);
+    let check = |replica: &Replica| {
+        let (opened, _) = replica.start().unwrap();
+        assert_eq!((opened.machine.height(), opened.state.index().lacking()), (TIP, CHECKPOINT));
+    };
     replica.interrupted().iter().for_each(|killed| killed.after_any_cut(check));
     assert_eq!([(); 2].map(|()| replica.start().unwrap().1), [Some(Repair::Index), None]);
+    // A restart keeps as much of the progress as a commit has stored.
+    let state = replica.start().unwrap().0.state;
+    let add_next = || state.index().add_lacking(state.index().lacking(), &[]).unwrap();
+    add_next();
+    let (stored, proof) = state.stored().unwrap();
+    state.commit(stored, proof, Seq::ZERO).unwrap();
+    add_next();
+    replica.after_any_cut(|replica| {
+        assert_eq!(replica.start().unwrap().0.state.index().lacking(), CHECKPOINT.previous());
+    });
 }
 
 #[test]
