@@ -4,7 +4,7 @@ use crate::recovery::{Opened, open_blocks};
 use crate::state::tests::{copied_to, new_store};
 use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id};
 use quorate_ledger::applications;
-use quorate_types::{CertificateKind, Digest, Epoch, Genesis, GenesisMember, LedgerTime, Record};
+use quorate_types::{CertificateKind, Digest, Epoch, Genesis, GenesisMember, Header, LedgerTime, Record};
 
 fn genesis() -> Genesis {
     let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
@@ -98,6 +98,6 @@ fn t1_a_peer_learns_that_blocks_were_removed() {
     assert_eq!((given(&blocks, 1), given(&blocks, 2)), (Ok(1), Ok(0)));
     let header = fetched(8, &new_store()).header;
     let certificate = checkpoint(&header);
-    BlockStoreRestart { header, certificate }.apply(&mut blocks).unwrap();
+    BlockStoreRestart(StateProof { header, certificate }).apply(&mut blocks).unwrap();
     assert_eq!((given(&blocks, 3), given(&blocks, 9)), (Err(9), Ok(0)));
 }

@@ -265,7 +265,7 @@ fn d8_a_damaged_block_below_an_older_state_costs_nothing_else() {
     let (mut log, mut records) = replica.log().unwrap();
     records.push(Record::LocalCheckpoint(opened.blocks.certificate(TIP).unwrap().unwrap()));
     log.compact(&records).unwrap();
-    remove_places(&mut replica.disks.blocks.clone()).unwrap();
+    blocks::remove_places(&mut replica.disks.blocks.clone()).unwrap();
     replica.disks.blocks.flip("0000000000000001.blk", 60, 0);
     let (opened, repair) = replica.start().unwrap();
     assert_eq!((repair, opened.machine.height(), opened.blocks.damaged_files()), (None, TIP, vec![1]));
