@@ -227,12 +227,13 @@ fn a_dispute_has_the_same_effect_as_without_sealing() {
 }
 
 #[test]
-fn restarting_and_setting_aside_remove_places() {
+fn restarting_and_setting_aside_take_places_out_of_use() {
     let mut store = filled(700, 20, 20);
     let mut aside = store.disk.fork();
     set_aside(&mut aside).unwrap();
     store.restart_after(block(50).block.header, certificate(50)).unwrap();
-    assert_eq!((places_on(&aside), places_on(&store.disk)), (0, 0));
+    assert!(aside.list().unwrap().iter().all(|name| name.ends_with(".kept-1")));
+    assert_eq!(places_on(&store.disk), 0);
     assert_eq!([store.tip(), store.proven(), store.certified()], [Seq::new(50); 3]);
 }
 
