@@ -178,6 +178,11 @@ impl Net<'_> {
         })
     }
 
+    /// Whether a member's store begins with block 1. After a fetched state, that takes a while.
+    pub(crate) fn has_first_block(&self, member: usize) -> bool {
+        !self.path(member, "data/blocks/base").exists()
+    }
+
     /// A member's metrics, as text.
     pub(crate) fn metrics(&self, member: usize) -> Result<String, String> {
         get(self.api(member)?, "/metrics", START_TIME_LIMIT).map_err(|why| format!("member {member}: {why}"))
@@ -374,6 +379,9 @@ impl Net<'_> {
     /// member's ledger, and compares every other ledger with it.
     pub(crate) fn verify_ledgers(&self, members: &[usize]) -> Result<(), String> {
         self.settle(members)?;
+        self.wait_until("all members have their old blocks", START_TIME_LIMIT, |net| {
+            members.iter().all(|member| net.has_first_block(*member))
+        })?;
         self.run(&["testnet", "down", "."])?;
         let Some((first, others)) = members.split_first() else { return Ok(()) };
         let blocks = self.verify(*first, &["--replay"])?["blocks"].clone();

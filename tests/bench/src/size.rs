@@ -77,12 +77,6 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     let resident = net.pids()?.into_iter().flatten().map(resident_mib).collect::<Result<Vec<_>, _>>()?;
     add("memory of a replica, MiB", spread(resident).0);
     add("start until ready, s", ledger.restart(0)?);
-    // This step measures how fast a wiped member replays all blocks. It must come before any
-    // membership change, because a replica does not fetch blocks from earlier epochs.
-    if ledger.plan.wants_slow_rows() {
-        add("wiped member executes all blocks, s", ledger.refill()?);
-        ledger.admit()?;
-    }
     // One purpose of `Check::Start` is to detect a member that reads all its blocks at startup.
     // That only shows while the members still have many blocks, so run the check before pruning.
     checks.run(Check::Start, start::check);
@@ -100,8 +94,8 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
         add("`kv list` of all keys, peak MiB", mib);
     }
 
-    // Make the members prune the blocks in which the test data was written. A member whose data is
-    // wiped then cannot replay those blocks, and must fetch the state instead.
+    // Make the members prune the blocks in which the test data was written, so that a wiped member
+    // fetches only the state.
     net.configure("retain-blocks = 10\n")?;
     (0..MEMBERS).try_for_each(|member| ledger.restart(member).map(drop))?;
     let first_file = |member| net.path(member, &format!("data/blocks/{:016}.blk", 1));

@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 use std::time::Instant;
-use support::harness::{Net, Place, pause, until, words};
+use support::harness::{Net, Place, all_equal, has_first_block, pause, until, words};
 use support::load::Load;
 use support::scrape;
 
@@ -41,18 +41,32 @@ fn large_values_fill_the_links_and_the_tools_say_so() {
     until("the loss shows", || scrape::total(&net.dir(), "quorate_peer_loss_ratio", "") > 0.3);
 }
 
-/// Wipes a member of a ledger with 50 MB, and lets it catch up while clients write.
-fn a_wiped_member_receives_its_data_once(place: &Place, is_pruned: bool) {
+/// What a member of a ledger with 50 MB has lost.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lost {
+    /// It was away while the data was written.
+    Blocks,
+    /// Its disk, and its peers have pruned their blocks.
+    State,
+    /// Its disk, and its peers have all blocks.
+    Both,
+}
+
+/// Lets a member catch up while clients write.
+fn a_member_receives_its_data_once(place: &Place, lost: Lost) {
     let net = place.testnet_with_links();
+    until("all have the first blocks", || all_equal(&net));
+    net.succeed(&words("testnet kill 3"));
     let rows = (0..2_000).map(|row| format!("key{row},{}\n", format!("{row:05}").repeat(5_000)));
     std::fs::write(net.dir().join("rows.csv"), "key,value\n".to_owned() + &rows.collect::<String>()).unwrap();
     net.succeed(&words("kv import rows.csv"));
     let load = Load::start(&net, 1);
     load.progress(600);
     load.stop();
-    net.succeed(&words("testnet kill 3"));
-    std::fs::remove_dir_all(net.dir().join("node3/data")).unwrap();
-    net.succeed(&words("node recover --dir node3"));
+    if lost != Lost::Blocks {
+        std::fs::remove_dir_all(net.dir().join("node3/data")).unwrap();
+        net.succeed(&words("node recover --dir node3"));
+    }
     slow_down(&net);
 
     let (load, start, before) = (Load::start(&net, 16), Instant::now(), received(&net, 2));
@@ -65,18 +79,23 @@ fn a_wiped_member_receives_its_data_once(place: &Place, is_pruned: bool) {
     }
     let (took, writes) = (start.elapsed(), load.stop().len());
     until("node3 has every block", || of(3, "executed") == of(0, "executed"));
-    let (lacked, got) = (50e6 + received(&net, 2) - before, received(&net, 3));
-    println!("{got} bytes for {lacked} in {took:?}, beside {writes} writes");
-    assert!((50e6..=1.5 * lacked).contains(&got));
+    while lost == Lost::Both && !has_first_block(&net.dir().join("node3")) {
+        assert!((start.elapsed() - took).as_secs() < 180, "node3 lacks its old blocks");
+        pause(start);
+    }
+    let data = if lost == Lost::Both { 100e6 } else { 50e6 };
+    let (lacked, got) = (data + received(&net, 2) - before, received(&net, 3));
+    println!("{got} bytes for {lacked}; it has caught up in {took:?}, beside {writes} writes");
+    assert!((data..=1.5 * lacked).contains(&got));
     assert_eq!(of(0, "view"), view);
-    let log = net.run(&words("testnet logs 3"));
-    assert_eq!(String::from_utf8_lossy(&log.stdout).contains("state_installed"), is_pruned);
+    let log = std::fs::read_to_string(net.dir().join("node3/node.log")).unwrap();
+    assert_eq!(log.contains("state_installed"), lost != Lost::Blocks);
 }
 
 #[test]
 #[ignore = "takes a minute; `.ci/full wide` runs it"]
-fn a_wiped_member_fetches_the_blocks_once() {
-    a_wiped_member_receives_its_data_once(&Place::new(), false);
+fn a_late_member_fetches_the_blocks_once() {
+    a_member_receives_its_data_once(&Place::new(), Lost::Blocks);
 }
 
 #[test]
@@ -85,5 +104,11 @@ fn a_wiped_member_fetches_the_state_once() {
     let mut place = Place::new();
     place.environment.push(("QUORATE_STORAGE__RETAIN_BLOCKS", "16".into()));
     place.environment.push(("QUORATE_STORAGE__BLOCK_FILE_MIB", "1".into()));
-    a_wiped_member_receives_its_data_once(&place, true);
+    a_member_receives_its_data_once(&place, Lost::State);
+}
+
+#[test]
+#[ignore = "takes minutes; `.ci/full wide` runs it"]
+fn a_wiped_member_fetches_the_state_and_then_the_blocks_once() {
+    a_member_receives_its_data_once(&Place::new(), Lost::Both);
 }

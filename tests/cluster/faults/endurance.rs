@@ -2,7 +2,7 @@
 //! data directories against the clients' receipts.
 
 use std::time::{Duration, Instant};
-use support::harness::{Net, Place, all_equal, until};
+use support::harness::{Net, Place, all_equal, has_first_block, until};
 use support::ledgers;
 use support::load::Load;
 use support::timing::within;
@@ -30,7 +30,8 @@ pub(crate) fn kill_all(net: &Net<'_>) {
 /// and checks their ledgers.
 pub(crate) fn stop_and_verify(net: &Net<'_>, load: Load) {
     let receipts = load.stop();
-    until("all replicas have the same blocks", || all_equal(net));
+    let is_whole = |node| has_first_block(&net.dir().join(format!("node{node}")));
+    until("all replicas have the same blocks", || all_equal(net) && (0..4).all(is_whole));
     assert!(net.place.run(&["testnet", "down", "net"]).status.success());
     let blocks = ledgers::verify_all(&net.dir(), 4, &receipts).unwrap();
     println!("{} acknowledged transactions in {blocks} blocks", receipts.len());

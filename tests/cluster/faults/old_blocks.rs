@@ -180,6 +180,7 @@ fn d8_a_block_that_nobody_can_read_misleads_no_client_and_holds_up_no_replica() 
     net.succeed(&["testnet", "start", "1"]);
     net.succeed(&["testnet", "start", "2"]);
     until("the ledger commits", || net.run(&["kv", "put", "after", "1"]).status.success());
+    until("the index has all readable blocks", || count_logged(&net, 0, "index_rebuilt") > 0);
 
     let (address, mut answer) = (net.api(0), String::new());
     until("the replica is ready", || {

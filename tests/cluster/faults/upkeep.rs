@@ -38,7 +38,7 @@ fn configure(net: &Net<'_>, lines: &str) {
 #[test]
 fn d4_a_node_finds_and_repairs_damage_that_nobody_reads() {
     let place = Place::new();
-    for (kind, repair) in [("pages", "catches up from its peers"), ("index", "builds its index")] {
+    for (kind, repair) in [("pages", "executes all blocks again"), ("index", "builds its index")] {
         let net = place.testnet(&ALONE);
         net.succeed(&["kv", "put", "cold", &"rarely read ".repeat(500)]);
         fill(&net, "1", 10);

@@ -15,7 +15,7 @@ use quorate_types::{
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use support::harness::{Net, Place, all_equal, same_in_all, until};
+use support::harness::{Net, Place, all_equal, has_first_block, same_in_all, until};
 
 /// The path in the environment variable `variable`, or this build's binary if `variable` is `THIS`.
 pub(crate) fn program(variable: &str) -> PathBuf {
@@ -119,7 +119,8 @@ impl<'p> Mixed<'p> {
     /// Checks that all replicas have the same blocks, and that executing these blocks again
     /// produces the same headers.
     fn verify_ledger(mut self) {
-        until("all replicas have the same blocks", || all_equal(&self.net));
+        let is_whole = |node| has_first_block(&self.net.dir().join(format!("node{node}")));
+        until("all replicas have the same blocks", || all_equal(&self.net) && (0..4).all(is_whole));
         (0..4).for_each(|node| self.stop(node));
         for node in ["node0", "node1", "node2", "node3"] {
             self.net.succeed(&["verify", node, "--replay"]);

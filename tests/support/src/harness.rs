@@ -240,7 +240,7 @@ impl Net<'_> {
     /// whether the node has all blocks. A node may lack blocks if it lagged during a membership
     /// change and caught up by state transfer (T1).
     pub fn verify(&self, node: &str) -> bool {
-        let has_all = !self.dir().join(node).join("data/blocks/base").exists();
+        let has_all = has_first_block(&self.dir().join(node));
         let replay: &[&str] = if has_all { &["--replay"] } else { &[] };
         let verified = self.json(&[&["verify", node], replay].concat());
         assert_eq!(verified["valid"], true, "{verified}");
@@ -298,6 +298,12 @@ pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
 /// grows with the wait, and a long wait leaves the cores to others.
 pub fn pause(start: Instant) {
     std::thread::sleep((start.elapsed() / 4).clamp(Duration::from_millis(20), Duration::from_millis(500)));
+}
+
+/// Whether the store of the node in `folder` begins with block 1. A replica that has fetched a state
+/// gets its older blocks only after it has caught up.
+pub fn has_first_block(folder: &Path) -> bool {
+    !folder.join("data/blocks/base").exists()
 }
 
 /// Whether all replicas vote and have executed the same number of blocks.

@@ -138,9 +138,7 @@ fn block_files(ledger: &Ledger<'_>) -> Vec<PathBuf> {
 /// If the member sends a block that does not verify.
 fn read_blocks(ledger: &Ledger<'_>, last: u64) -> Result<bool, String> {
     let Ok(client) = ledger.client_of([CHANGED]) else { return Ok(false) };
-    let first = block_files(ledger).iter().filter_map(|path| path.file_stem()?.to_str()?.parse().ok()).min();
-    let Some(first) = first else { return Ok(true) };
-    for height in first..=last {
+    for height in 1..=last {
         match ledger.runtime.block_on(client.block(height)) {
             Ok(_) | Err(ClientError::NotFound(_)) => {}
             Err(wrong @ ClientError::BadAnswer { .. }) => return Err(format!("block {height}: {wrong}")),

@@ -48,8 +48,7 @@ pub(crate) struct Plan {
     /// failed, or if a replica's memory reached 1 GB
     #[arg(long)]
     pub(super) check: bool,
-    /// Run only these checks. This also skips the two slowest measurements: the replay of all
-    /// blocks by a wiped member, and the listing of all keys
+    /// Run only these checks. This also skips the slowest measurement, the listing of all keys
     #[arg(long, value_delimiter = ',', requires = "check")]
     only: Vec<Check>,
     /// In the `start` check, only print the measured times, and do not fail if they are too long

@@ -9,7 +9,7 @@ use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
-use support::harness::{Place, TIME_LIMIT, signal, until};
+use support::harness::{Place, TIME_LIMIT, has_first_block, signal, until};
 use support::ledgers::{trust, verify_members};
 use support::load::Load;
 
@@ -294,6 +294,9 @@ impl Net {
             heights.windows(2).all(|pair| pair[0].is_some() && pair[0] == pair[1])
         });
         let honest: Vec<usize> = self.honest.iter().map(|(index, _)| *index).collect();
+        until("all honest members have their old blocks", || {
+            honest.iter().all(|index| has_first_block(&self.dir().join(format!("node{index}"))))
+        });
         for index in &honest {
             let id = self.child(*index).id();
             assert!(
