@@ -12,3 +12,4 @@ mod power;
 mod repairs;
 pub(crate) mod transfer;
 mod upkeep;
+mod way_back;

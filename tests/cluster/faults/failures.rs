@@ -27,6 +27,24 @@ fn seven_members_with_two_killed_commit_and_with_three_do_not() {
 }
 
 #[test]
+#[ignore = "starts sixteen nodes; `.ci/full age` runs it"]
+fn sixteen_members_commit_after_five_primaries_were_killed() {
+    let place = Place::new();
+    let net = place.testnet(&["-n", "16"]);
+    put(&net, 0);
+    for number in 1..=5 {
+        let mut primary = 0;
+        until("a running member is the primary", || {
+            primary = net.primary();
+            net.json(&["testnet", "status"])["nodes"][primary]["pid"].is_u64()
+        });
+        net.succeed(&["testnet", "kill", &primary.to_string()]);
+        put(&net, number);
+    }
+    verify_ledger(&net, 6);
+}
+
+#[test]
 fn five_members_with_two_stopped_commit_nothing() {
     let place = Place::new();
     let net = place.testnet(&["-n", "5"]);

@@ -12,14 +12,14 @@ use support::scrape::{get, value};
 const CHECKPOINT_EVERY: u64 = 8;
 
 /// A topic entry, and the id of the transaction that appended it.
-struct Written {
+pub(super) struct Written {
     entry: String,
     txid: String,
 }
 
 /// Starts a testnet with small block files, and appends five entries to a topic. The first three
 /// end up in a sealed file, and all of them below a checkpoint.
-fn ledger_with_entries(place: &Place) -> (Net<'_>, Vec<Written>) {
+pub(super) fn ledger_with_entries(place: &Place) -> (Net<'_>, Vec<Written>) {
     let net = place.new_testnet(&["--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
     for node in 0..4 {
         let config = net.dir().join(format!("node{node}/quorate.toml"));
@@ -45,7 +45,7 @@ fn ledger_with_entries(place: &Place) -> (Net<'_>, Vec<Written>) {
     (net, written)
 }
 
-fn block_file(net: &Net<'_>, node: usize, number: u64) -> PathBuf {
+pub(super) fn block_file(net: &Net<'_>, node: usize, number: u64) -> PathBuf {
     net.dir().join(format!("node{node}/data/blocks/{number:016}.blk"))
 }
 
@@ -61,7 +61,7 @@ fn flip(net: &Net<'_>, node: usize, entry: &str) {
     file.write_all_at(&[entry.as_bytes()[0] ^ 1], at as u64).unwrap();
 }
 
-fn index_files(net: &Net<'_>, node: usize) -> Vec<PathBuf> {
+pub(super) fn index_files(net: &Net<'_>, node: usize) -> Vec<PathBuf> {
     let files = std::fs::read_dir(net.dir().join(format!("node{node}/data/state"))).unwrap();
     let paths = files.map(|file| file.unwrap().path());
     paths.filter(|path| path.extension().is_some_and(|kind| kind == "index")).collect()
@@ -73,7 +73,7 @@ fn json_at(net: &Net<'_>, node: usize, path: &str) -> Value {
 }
 
 /// Checks that `node` itself serves the topic entries and the valid receipts of `written`.
-fn serves(net: &Net<'_>, node: usize, written: &[Written]) {
+pub(super) fn serves(net: &Net<'_>, node: usize, written: &[Written]) {
     for Written { entry, txid } in written {
         let index = entry.rsplit('-').next().unwrap();
         let read = json_at(net, node, &format!("/v1/topics/log?from={index}&limit=1"));
@@ -85,7 +85,7 @@ fn serves(net: &Net<'_>, node: usize, written: &[Written]) {
     }
 }
 
-fn count_logged(net: &Net<'_>, node: usize, event: &str) -> usize {
+pub(super) fn count_logged(net: &Net<'_>, node: usize, event: &str) -> usize {
     std::fs::read_to_string(net.dir().join(format!("node{node}/node.log"))).unwrap().matches(event).count()
 }
 

@@ -338,6 +338,17 @@ int open64(const char *path, int flags, ...) {
     return fd;
 }
 
+/* A hard link counts as a creation. Its file must have no unsynced writes, since a journal has one name. */
+int linkat(int from_folder, const char *from, int to_folder, const char *to, int flags) {
+    REAL(int, "linkat", int, const char *, int, const char *, int);
+    if (to_folder != AT_FDCWD || access(to, F_OK) == 0) return real(from_folder, from, to_folder, to, flags);
+    pthread_mutex_lock(&lock);
+    record_name('+', to, NULL, NULL);
+    int done = real(from_folder, from, to_folder, to, flags);
+    pthread_mutex_unlock(&lock);
+    return done;
+}
+
 /* The journal follows the file to its new name. */
 int rename(const char *from, const char *to) {
     REAL(int, "rename", const char *, const char *);
