@@ -18,8 +18,8 @@ const RESTART_TIME_LIMIT: Duration = Duration::from_secs(60);
 /// # Errors
 /// If a command fails, a killed member does not vote again in time, or two ledgers differ at the
 /// end.
-pub(crate) fn pauses(program: &Path, kills: usize, clients: u32) -> Result<Vec<f64>, String> {
-    let net = Net::new(program, 4)?;
+pub(crate) fn pauses(program: &Path, members: u16, kills: usize, clients: u32) -> Result<Vec<f64>, String> {
+    let net = Net::new(program, members)?;
     net.run(&["testnet", "up", ".", "--detach"])?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|why| why.to_string())?;
@@ -39,10 +39,10 @@ pub(crate) fn pauses(program: &Path, kills: usize, clients: u32) -> Result<Vec<f
         eprintln!("{round}/{kills} member {primary} was killed: {} ms", pause.as_millis());
         pauses.push(pause.as_secs_f64() * 1_000.0);
         net.run(&["testnet", "start", &primary.to_string()])?;
-        net.wait_until("all four members vote", RESTART_TIME_LIMIT, |net| net.run(&["status"]).is_ok())?;
+        net.wait_until("all members vote", RESTART_TIME_LIMIT, |net| net.run(&["status"]).is_ok())?;
     }
     drop(load);
-    net.verify_ledgers(&[0, 1, 2, 3])?;
+    net.verify_ledgers(&Vec::from_iter(0..usize::from(members)))?;
     Ok(pauses)
 }
 

@@ -75,6 +75,8 @@ enum Command {
     /// Kill the primary repeatedly under load and measure the time until the next transaction
     /// commits
     Failover {
+        #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(4..))]
+        members: u16,
         #[arg(long, default_value_t = 50)]
         kills: usize,
         /// The number of clients that send transactions
@@ -135,8 +137,9 @@ enum Command {
     /// startup, membership changes, checkpoints, backups, key listings and state transfer
     Size(size::Plan),
     /// Measure the costs that may grow with the number of blocks: starts, repairs, a new member, backups,
-    /// a reopening and a client's first calls. Fail if a restore of the last ledger takes over three times
-    /// as long as copying and hashing its files
+    /// a reopening and a client's first calls. Fail if a member of the last ledger needs over twice the time
+    /// to vote again, or much more memory. Also fail if its restore takes over three times as long as copying
+    /// and hashing its files
     Age(age::Plan),
     /// Give a new testnet a long ledger of small blocks, such as `age` measures
     OldLedger(old_ledger::Plan),
@@ -226,8 +229,8 @@ fn measure(options: &Options) -> Result<(), String> {
         }
         Command::Attack { runs } => ("attack", attack::run(&program(options)?, runs)?),
         Command::Scale => ("scale", scale::run(&program(options)?)?),
-        Command::Failover { kills, clients } => {
-            ("failover", failover::text(failover::pauses(&program(options)?, *kills, *clients)?))
+        Command::Failover { members, kills, clients } => {
+            ("failover", failover::text(failover::pauses(&program(options)?, *members, *kills, *clients)?))
         }
         Command::Elect { kills, ttl } => ("elect", elect::run(&program(options)?, *kills, ttl)?),
         Command::Verify { seconds, runs } => {

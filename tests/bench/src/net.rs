@@ -87,8 +87,13 @@ pub(crate) fn is_ready(api: SocketAddr) -> bool {
 
 /// The last block that the replica at `api` has executed, if it answers.
 pub(crate) fn executed(api: SocketAddr) -> Option<u64> {
+    gauge(api, "quorate_consensus_sequence_executed")
+}
+
+/// The value of the metric `name` of the replica at `api`, if it answers.
+pub(crate) fn gauge(api: SocketAddr, name: &str) -> Option<u64> {
     let metrics = get(api, "/metrics", Duration::from_secs(1)).ok()?;
-    let line = metrics.lines().find(|line| line.starts_with("quorate_consensus_sequence_executed"))?;
+    let line = metrics.lines().find(|line| line.starts_with(name))?;
     line.rsplit(' ').next()?.parse().ok()
 }
 

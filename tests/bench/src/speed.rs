@@ -71,9 +71,8 @@ impl Case<'_> {
                     ("honest p99 in a flood, ms", Better::Lower, report.honest_p99_ms),
                 ])
             }
-            Self::Failover => {
-                failover::pauses(program, 5, 32).map(|pauses| vec![("ms", Better::Lower, spread(pauses).0)])
-            }
+            Self::Failover => failover::pauses(program, 4, 5, 32)
+                .map(|pauses| vec![("ms", Better::Lower, spread(pauses).0)]),
             Self::Attack { attack, new } => {
                 attack::measure(program, new, attack, duration).map(|run| rate(run.sample.throughput))
             }

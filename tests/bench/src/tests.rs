@@ -60,11 +60,12 @@ fn a_written_old_ledger_verifies_and_goes_on() {
 #[test]
 #[ignore = "starts dozens of nodes; `.ci/full age` runs it"]
 fn every_way_back_is_measured_on_an_old_ledger() {
-    let line = "bench age --blocks 200 --epochs 3 --checkpoint-every 8 --step-seconds 120";
+    let line = "bench age --blocks 200 --epochs 3 --checkpoint-every 8 --step-seconds 120 --history";
     let Command::Age(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
     let (table, _) = age::run(&quorate(), &plan).unwrap();
     println!("{table}");
     assert_eq!(table.matches(" votes |").count(), 7, "{table}");
+    assert_eq!(table.matches(" is whole |").count(), 4, "{table}");
     assert!(row(&table, "200 blocks take").contains("A restore takes") && !table.contains("NaN"), "{table}");
 }
 

@@ -39,6 +39,36 @@ pub(super) enum Case {
     Client,
 }
 
+/// The names of the figures of a member's way back.
+#[derive(Clone, Copy)]
+pub(super) struct WayBack {
+    pub(super) case: Case,
+    pub(super) votes: &'static str,
+    pub(super) is_whole: &'static str,
+}
+
+const STATE: WayBack = WayBack {
+    case: Case::State,
+    votes: "damaged state: the member votes",
+    is_whole: "damaged state: its history is whole",
+};
+const INDEX: WayBack = WayBack {
+    case: Case::Index,
+    votes: "damaged index: the member votes",
+    is_whole: "damaged index: its history is whole",
+};
+const DISK: WayBack = WayBack {
+    case: Case::Disk,
+    votes: "new disk: the member votes",
+    is_whole: "new disk: its history is whole",
+};
+const EPOCH: WayBack = WayBack {
+    case: Case::Epoch,
+    votes: "missed epochs: the member votes",
+    is_whole: "missed epochs: its history is whole",
+};
+pub(super) const WAYS_BACK: [WayBack; 4] = [STATE, INDEX, DISK, EPOCH];
+
 impl Case {
     pub(super) fn measure(self, trial: &mut Trial<'_>) -> Result<(), String> {
         match self {
@@ -46,8 +76,8 @@ impl Case {
                 trial.measure("`verify --replay`", "--genesis genesis.toml verify node0 --replay")
             }
             Self::Start => start(trial, "start: the member votes"),
-            Self::State => damage(trial, ".pages", "damaged state: the member votes"),
-            Self::Index => damage(trial, ".index", "damaged index: the member votes"),
+            Self::State => damage(trial, ".pages", STATE.votes),
+            Self::Index => damage(trial, ".index", INDEX.votes),
             Self::Disk => new_disk(trial),
             Self::Epoch => missed_epochs(trial),
             Self::Member => new_member(trial),
@@ -92,7 +122,7 @@ fn new_disk(trial: &mut Trial<'_>) -> Result<(), String> {
     trial.start_ledger(ABSENT)?;
     remove(trial, &format!("node{ABSENT}/data"))?;
     trial.run(&format!("node recover --dir node{ABSENT}"))?;
-    return_as_learner(trial, ["new disk: the member has caught up", "new disk: the member votes"])
+    return_as_learner(trial, ["new disk: the member has caught up", DISK.votes])
 }
 
 /// A peer that kept its keys could hand over the few missing blocks, and no repair would be needed.
@@ -102,7 +132,7 @@ fn missed_epochs(trial: &mut Trial<'_>) -> Result<(), String> {
         trial.change_members(&format!("member rotate --dir node{member} {AS_OPERATOR}"))?;
     }
     trial.start(ABSENT)?;
-    trial.votes("missed epochs: the member votes", ABSENT)
+    trial.votes(EPOCH.votes, ABSENT)
 }
 
 fn new_member(trial: &mut Trial<'_>) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! The processes of one case of `quorate-bench age`, and its figures. Every wait has a limit.
 
 use super::{MEMBERS, Plan};
-use crate::net::{Net, executed, is_ready};
+use crate::net::{Net, executed, gauge, is_ready};
 use crate::old_ledger::put;
 use crate::processes::{Running, peak_mib};
 use quorate_client::{Client, Outcome};
@@ -21,6 +21,7 @@ const SPARE: usize = ABSENT - 1;
 /// How long one call to the ledger may take.
 const CALL_LIMIT: Duration = Duration::from_secs(60);
 
+#[derive(Clone, Copy)]
 pub(super) struct Figure {
     pub(super) name: &'static str,
     pub(super) seconds: f64,
@@ -175,6 +176,15 @@ impl<'t> Trial<'t> {
         self.measure_node(name, member, is_ready)?;
         self.nodes.remove(&SPARE);
         self.write().map_err(|why| format!("member {member} is ready, but with its vote, {why}"))
+    }
+
+    /// Waits until the absent member has fetched and indexed all old blocks. It must have caught up.
+    pub(super) fn has_history(&mut self, name: &'static str) -> Result<(), String> {
+        let net = self.net;
+        // Right after a fetched state, the metric may not show the gap yet.
+        self.measure_node(name, ABSENT, |api| {
+            net.has_first_block(ABSENT) && gauge(api, "quorate_history_missing_blocks") == Some(0)
+        })
     }
 
     fn measure_node(
