@@ -24,7 +24,7 @@
 //!   is an old file that a restart need not read. A node can rebuild these indexes.
 //! - `state`: the state store. The `*.pages` files hold the state of a recent local checkpoint. The
 //!   `*.index` files index transactions and topic entries. The manifest, `checkpoint`, identifies
-//!   the state and lists its files.
+//!   the state and lists its files. After a repair, it also says which blocks the index still lacks.
 //! - `state.redb`: a redb database that holds the state and the index. Backups have this file
 //!   instead of `state`. So do older data directories, until their [`migration`].
 //! - `reopened.redb`: on a reopened ledger, its predecessor and the topic entries from there.
@@ -33,7 +33,8 @@
 //!   crate never reads it.
 //! - `LOST-VOTES`: the epochs in which peers proved that the log lacks votes; see [`lost_votes`].
 //! - `SEALED`: what the directory was before it was sealed; see [`reopen`].
-//! - `blocks/*.kept-N`: blocks that the node had before it fetched a state; see [`blocks::KeptBlocks`].
+//! - `blocks/*.kept-N`: the block files, `*.places` files and base that the node had before it discarded or
+//!   fetched a state. The sealed files return under their numbers; see [`blocks::KeptBlocks`].
 //! - `state/*.damaged`: the state that a node last set aside because it could not start from it. No
 //!   program reads it.
 //! - `REOPENINGS`: in a sealed directory, the heights at which `quorate reopen` has opened other ledgers.
