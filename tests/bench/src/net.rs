@@ -87,8 +87,13 @@ pub(crate) fn is_ready(api: SocketAddr) -> bool {
 
 /// The last block that the replica at `api` has executed, if it answers.
 pub(crate) fn executed(api: SocketAddr) -> Option<u64> {
+    gauge(api, "quorate_consensus_sequence_executed")
+}
+
+/// The value of the metric `name` of the replica at `api`, if it answers.
+pub(crate) fn gauge(api: SocketAddr, name: &str) -> Option<u64> {
     let metrics = get(api, "/metrics", Duration::from_secs(1)).ok()?;
-    let line = metrics.lines().find(|line| line.starts_with("quorate_consensus_sequence_executed"))?;
+    let line = metrics.lines().find(|line| line.starts_with(name))?;
     line.rsplit(' ').next()?.parse().ok()
 }
 
@@ -176,6 +181,11 @@ impl Net<'_> {
             let text = std::fs::read_to_string(&path).map_err(|why| why.to_string())?;
             std::fs::write(&path, text + lines).map_err(|why| why.to_string())
         })
+    }
+
+    /// Whether a member's store begins with block 1. After a fetched state, that takes a while.
+    pub(crate) fn has_first_block(&self, member: usize) -> bool {
+        !self.path(member, "data/blocks/base").exists()
     }
 
     /// A member's metrics, as text.
@@ -374,6 +384,9 @@ impl Net<'_> {
     /// member's ledger, and compares every other ledger with it.
     pub(crate) fn verify_ledgers(&self, members: &[usize]) -> Result<(), String> {
         self.settle(members)?;
+        self.wait_until("all members have their old blocks", START_TIME_LIMIT, |net| {
+            members.iter().all(|member| net.has_first_block(*member))
+        })?;
         self.run(&["testnet", "down", "."])?;
         let Some((first, others)) = members.split_first() else { return Ok(()) };
         let blocks = self.verify(*first, &["--replay"])?["blocks"].clone();
