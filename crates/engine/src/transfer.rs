@@ -328,9 +328,11 @@ impl Transfer {
             self.target = Some(target);
             return None;
         }
+        // The source may have offered an old state, so another peer offers the next one.
+        let next = target.source.map_or(0, |source| source.get() + 1);
         // Reset the transfer, but do not tell the host to delete the parts that it has stored on
         // disk. The host needs those parts until it has installed the state.
-        *self = Self { records: std::mem::take(&mut self.records), ..Self::default() };
+        *self = Self { records: std::mem::take(&mut self.records), next, ..Self::default() };
         Some(StateProof { header: target.header, certificate: target.certificate })
     }
 
@@ -351,7 +353,7 @@ impl Transfer {
 
     /// Ends the transfer and tells the host to delete the progress that it has stored on disk.
     pub(crate) fn over(&mut self) {
-        *self = Self { records: vec![TransferRecord::End], ..Self::default() };
+        *self = Self { records: vec![TransferRecord::End], next: self.next, ..Self::default() };
     }
 
     /// Removes and returns the new records, which the host must store.

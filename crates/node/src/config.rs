@@ -221,7 +221,8 @@ impl StorageSection {
         TreeSizes { cache_bytes: usize::from(self.cache_mib.get()) << 20, row_leaves, ..usual }
     }
 
-    pub(crate) fn retention(&self) -> Retention {
+    /// Which blocks the node keeps.
+    pub fn retention(&self) -> Retention {
         Retention { blocks: self.retain_blocks, days: self.retain_days }
     }
 

@@ -219,6 +219,7 @@ impl<D: Disk> BlockStore<D> {
             disk.remove(DAMAGE_MARK)?;
         }
         draft::finish(&mut disk)?;
+        aside::remove_orphans(&mut disk)?;
         let base = read_base(&disk, ledger)?;
         let mut store = Self {
             ledger,

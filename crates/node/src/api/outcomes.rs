@@ -59,7 +59,10 @@ impl Service {
         let id = request.txid[..].try_into().map(TransactionId);
         let id = id.map_err(|_| refuse(Reason::BadRequest, "txid must have 32 bytes"))?;
         access_log::reads(|| json!({ "transaction": id.to_string() }));
-        let (place, stored) = self.slowly(move |service| service.stored_outcome(id)).await?;
+        // A gap may close after the lookup, so ask before it too.
+        let look_up =
+            move |service: &Self| Ok::<_, Status>((service.why_unindexed()?, service.stored_outcome(id)?));
+        let (cause, (place, stored)) = self.slowly(look_up).await?;
         if let Some(outcome) = stored {
             return Ok(outcome);
         }
@@ -71,7 +74,7 @@ impl Service {
         // the outcome stays unknown, and its text mentions the possible cause.
         if let Some(v1::outcome::Result::Unknown(unknown)) = &mut outcome.result
             && place.is_none()
-            && let Ok(Some(cause)) = self.slowly(|service| service.why_unindexed()).await
+            && let Some(cause) = self.slowly(|service| service.why_unindexed()).await.ok().flatten().or(cause)
         {
             unknown.why += &format!(", or {cause} ({})", ErrorCode::Pruned.code());
         }
@@ -81,7 +84,9 @@ impl Service {
     /// Why the index may lack a transaction that has executed.
     fn why_unindexed(&self) -> Result<Option<&'static str>, Status> {
         Ok(match (self.first_block()? > Seq::new(1), self.shared.index_may_have_gap()) {
-            _ if self.shared.is_indexing() => Some("this replica has yet to index its block"),
+            _ if self.shared.is_regaining_blocks() => {
+                Some("this replica has yet to fetch or index its block")
+            }
             (true, true) => Some("this replica has removed its block, or the block is damaged here"),
             (true, false) => Some("this replica has removed its block"),
             (false, true) => Some("its block is damaged on this replica"),

@@ -147,12 +147,16 @@ impl Service {
     fn settle_refusal(&self, submitted: &Submitted, code: ErrorCode, answer: &Answer) -> v1::Outcome {
         let Submitted { id, nonce: TransactionNonce { sender, session, number }, .. } = *submitted;
         // A gap may close during the lookup, and blocks may be pruned, so ask before and after it.
-        let was_in_doubt = self.may_be_pruned(submitted, code);
+        let (was_indexing, was_in_doubt) = (self.shared.is_indexing(), self.may_be_pruned(submitted, code));
         match self.look_up(|found| found.number(&number_key(&sender, session, number))) {
             // The lookup found no transaction with this number, but one may still have executed.
             // This replica may have pruned or lost its block, or skipped it in a state transfer.
             Ok(None) if was_in_doubt || self.may_be_pruned(submitted, code) => {
-                refused(id, ErrorCode::Pruned, 0)
+                if was_indexing {
+                    refused(id, ErrorCode::NotReady, 100)
+                } else {
+                    refused(id, ErrorCode::Pruned, 0)
+                }
             }
             Ok(None) => answered(id, answer),
             Ok(Some((height, index))) => match self.receipt_at(height, index) {

@@ -46,8 +46,8 @@ impl Service {
         (limit, most_bytes): (usize, usize),
         (length, height): (u64, Seq),
     ) -> Result<Vec<TopicEntry>, Status> {
+        let is_regaining = self.shared.is_regaining_blocks();
         let (first, has_gap) = (self.first_block()?, self.shared.index_may_have_gap());
-        let is_indexing = self.shared.is_indexing();
         let place = |index| -> Result<Option<Place>, Status> {
             let place = self.look_up(|found| found.topic_entry(&read.topic, index))?;
             Ok(place.filter(|(height, ..)| *height >= first))
@@ -88,9 +88,8 @@ impl Service {
             if let Some(fault) = fault {
                 return Err(refuse(Reason::Unreadable, format!("{fault}: ask another node")));
             }
-            if is_indexing {
-                let why =
-                    "this replica is still indexing its old blocks: ask another replica, or try again later";
+            if is_regaining {
+                let why = "this replica is still fetching or indexing its old blocks: ask another replica, or try again later";
                 return Err(refuse(Reason::BlockDamaged, why));
             }
             // Pruning removes only the oldest entries.

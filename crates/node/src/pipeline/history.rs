@@ -63,6 +63,8 @@ struct Mail {
     /// The first block of the store, when the keeper last looked.
     first: Seq,
     last_old: Seq,
+    /// Whether the replica expects to get blocks below its first one.
+    is_fetching: bool,
     /// When a peer last supplied a part of a state.
     last_part: Option<Instant>,
 }
@@ -87,6 +89,10 @@ impl History {
         lock(&self.mail).first
     }
 
+    pub(crate) fn is_fetching(&self) -> bool {
+        lock(&self.mail).is_fetching
+    }
+
     /// The highest block that `retain-days` is known not to want.
     pub(crate) fn last_old(&self) -> Seq {
         lock(&self.mail).last_old
@@ -106,7 +112,7 @@ impl History {
     pub(crate) fn installed(&self) {
         self.knows_kept_blocks.store(false, Ordering::SeqCst);
         *lock(&self.committing) = Seq::ZERO;
-        self.wake();
+        self.change(|mail| (mail.has_news, mail.is_fetching) = (true, true));
     }
 
     /// Records that `peer` has connected with the version text `version`.

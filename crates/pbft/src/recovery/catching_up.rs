@@ -18,15 +18,20 @@ const FAR_BEHIND: u64 = 8_192;
 /// For how many of [`Tuning::fetch`](crate::Tuning::fetch) a replica without blocks asks only for a state.
 const HEAD_START: u32 = 4;
 
-/// Whether a replica that is catching up asks for a state although its peers have the blocks (T1).
+/// A replica that is far behind asks for a state although its peers have the blocks (T1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) enum Shortcut {
-    #[default]
-    Unwanted,
-    /// It has asked for one since this time.
-    Wanted(Monotonic),
-    /// It has installed one. Another would be as old again by the time that it arrived.
-    Taken,
+pub(crate) struct Shortcut {
+    /// When it began to ask for one.
+    since: Option<Monotonic>,
+    /// How many states it has installed while catching up. Peers offer them in turn, and a faulty one
+    /// may offer an old state. So f + 1 are enough.
+    taken: usize,
+}
+
+impl Shortcut {
+    pub(crate) fn installed(&mut self) {
+        *self = Self { since: None, taken: self.taken + 1 };
+    }
 }
 
 impl<S: Signer> Replica<S> {
@@ -84,19 +89,21 @@ impl<S: Signer> Replica<S> {
         let committed = self.progress.committed();
         let lacking = self.progress.stable_checkpoint().above(committed);
         let is_far = lacking > FAR_BEHIND || (lacking > 0 && committed == Seq::ZERO);
-        self.peers.fetch.shortcut = match self.peers.fetch.shortcut {
-            _ if !self.catching_up => Shortcut::Unwanted,
-            Shortcut::Unwanted if is_far => Shortcut::Wanted(now.monotonic),
+        let (weak, shortcut) = (self.quorums().weak(), &mut self.peers.fetch.shortcut);
+        if !self.catching_up {
+            *shortcut = Shortcut::default();
+        } else if is_far
+            && shortcut.taken < weak
+            && (shortcut.since.is_none() || self.peers.status.is_empty())
+        {
             // The head start begins once there is somebody to ask.
-            Shortcut::Wanted(_) if self.peers.status.is_empty() => Shortcut::Wanted(now.monotonic),
-            unchanged => unchanged,
-        };
+            shortcut.since = Some(now.monotonic);
+        }
     }
 
     fn awaits_first_state(&self, now: Now) -> bool {
         let is_young = |since: Monotonic| now.monotonic < since.plus(self.config.tuning.fetch * HEAD_START);
-        self.progress.committed() == Seq::ZERO
-            && matches!(self.peers.fetch.shortcut, Shortcut::Wanted(since) if is_young(since))
+        self.progress.committed() == Seq::ZERO && self.peers.fetch.shortcut.since.is_some_and(is_young)
     }
 
     pub(crate) fn on_fetch_timer(&mut self, now: Now, out: &mut Outbox) {
@@ -170,7 +177,7 @@ impl<S: Signer> Replica<S> {
         self.catching_up
             && (self.is_before_epoch()
                 || self.is_pruned(self.progress.committed().next())
-                || matches!(self.peers.fetch.shortcut, Shortcut::Wanted(_)))
+                || self.peers.fetch.shortcut.since.is_some())
     }
 
     /// T2: whether the last STATUS of `peer` shows that it has no state of this epoch at or above `height`.

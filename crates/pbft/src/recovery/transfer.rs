@@ -6,7 +6,6 @@
 //! If the replica restarts before the state is installed, the log still names the stable
 //! checkpoint, so the replica can resume catching up.
 
-use super::catching_up::Shortcut;
 use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
@@ -83,7 +82,7 @@ impl<S: Signer> Replica<S> {
         // blocks that it skipped. Clients that got no outcome submit their requests again.
         self.pool.clear();
         self.peers.forget_pruned();
-        self.peers.fetch.shortcut = Shortcut::Taken;
+        self.peers.fetch.shortcut.installed();
         out.report(Report::StateInstalled { seq });
         Verdict::Accepted
     }

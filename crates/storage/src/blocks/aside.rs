@@ -4,7 +4,7 @@
 use super::places::{self, Head};
 use super::{BlockStore, DAMAGE_MARK, base, flaws, number_of, remove_places};
 use crate::disk::{Disk, replace_file};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 /// The suffix of a set, before its number.
@@ -38,6 +38,16 @@ pub(super) fn last_number_aside<D: Disk>(disk: &D) -> io::Result<u64> {
     Ok(disk.list()?.iter().filter_map(|name| number_of(name.rsplit_once('.')?.0)).max().unwrap_or(0))
 }
 
+/// Removes each `*.places` file of a set that lacks its block file, or is incomplete. A crash may leave
+/// one, and so does version 0.3.0.
+pub(super) fn remove_orphans<D: Disk>(disk: &mut D) -> io::Result<()> {
+    let names = BTreeSet::from_iter(disk.list()?);
+    let is_orphan = |name: &&String| {
+        name.contains(&format!(".places{KEPT}")) && !names.contains(&name.replacen(".places", ".blk", 1))
+    };
+    names.iter().filter(is_orphan).try_for_each(|name| disk.remove(name))
+}
+
 fn new_suffix(names: &[String]) -> String {
     format!("{KEPT}{}", sets_among(names).last_key_value().map_or(1, |(last, _)| u64::from(*last) + 1))
 }
@@ -53,6 +63,7 @@ pub fn set_aside<D: Disk>(disk: &mut D) -> io::Result<()> {
         remove_places(disk)?;
     }
     flaws::remove(disk)?;
+    remove_orphans(disk)?;
     let names = disk.list()?;
     let mark = match names.iter().find(|name| name.starts_with(MARK)) {
         Some(mark) => mark.clone(),

@@ -18,10 +18,12 @@ use documents::{BACKUP_CREATE, BACKUP_RESTORE, BackedUp, NODE_SET_ASIDE, Restore
 use gateways::Near;
 use quorate_client::ErrorCode;
 use quorate_crypto::header_hash;
+use quorate_ledger::reopen::is_opening;
 use quorate_node::{FileConfig, Keys, NodeError};
 use quorate_storage::backup::{distrust, lock_for_reading};
 use quorate_storage::directory::{self, DataDirectory, DirectoryError};
 use quorate_storage::reopened;
+use quorate_types::Seq;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -75,8 +77,12 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
         Copying::At(read) => bar.iter().for_each(|bar| bar.at(read)),
         Copying::Ends => bar.take().iter().for_each(Progress::finish),
     };
+    let is_cut =
+        files.base(&trust).ok().flatten().is_some_and(|base| !is_opening(&base.header, trust.genesis()));
     let report = backup::create((&files, trust), out, &Near { context, config: &config }, &mut show).await?;
-    let (Report { height, new, newest, .. }, warnings) = (&report, warnings(&report));
+    let is_short = config.storage.retention().least_blocks().is_none_or(|least| report.new < least);
+    let began_late = is_cut && is_short && report.had == Seq::ZERO;
+    let (Report { height, new, newest, .. }, warnings) = (&report, warnings(&report, began_late));
     let missing = newest.get().saturating_sub(height.get());
     let document = BACKUP_CREATE.of(&BackedUp {
         backup: out.display().to_string(),
@@ -105,7 +111,8 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     Ok(())
 }
 
-fn warnings(report: &Report) -> Vec<String> {
+/// `began_late` says that the backup is new, and that its node has fewer blocks than it is meant to keep.
+fn warnings(report: &Report, began_late: bool) -> Vec<String> {
     let entries = report.lacks_old_entries.then(|| {
         format!(
             "the backup lacks the topic entries from before the reopening, because this node has no {}. To \
@@ -120,6 +127,13 @@ fn warnings(report: &Report) -> Vec<String> {
             report.first
         )
     });
+    let blocks = blocks.or((began_late && report.first > Seq::new(1)).then(|| {
+        format!(
+            "the backup lacks the blocks below {}, with their receipts and topic entries, because the node \
+             lacks them. Keep your older backups, and make a new one once `quorate status` shows no gap",
+            report.first
+        )
+    }));
     entries.into_iter().chain(blocks).collect()
 }
 

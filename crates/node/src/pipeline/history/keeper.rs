@@ -67,6 +67,8 @@ pub(super) struct HistoryKeeper {
     looked: Instant,
     /// The first block at the time when no other member had the block before it.
     gone_below: Option<Seq>,
+    /// The first block at the time when an attempt to fetch earlier ones failed.
+    unsupplied: Option<Seq>,
     /// Whether every other member answered the latest fetch without the wanted block.
     all_lack: bool,
     /// The rate of the present work in bytes a second, and when the work so far is paid for.
@@ -113,6 +115,7 @@ impl HistoryKeeper {
             progress: Progress::default(),
             looked: now,
             gone_below: None,
+            unsupplied: None,
             all_lack: false,
             pace: (BYTES_PER_SECOND, now),
             turns: BTreeMap::new(),
@@ -207,6 +210,7 @@ impl HistoryKeeper {
         let kept_ahead = self.kept_ahead();
         let mut mail = lock(&self.shared.history.mail);
         mail.kept_ahead = kept_ahead;
+        mail.is_fetching = self.gap.missing() > 0 && self.unsupplied != Some(first);
         (mail.alarm, mail.first) = (self.gap.alarm(are_gone, outlook), first);
         Ok(())
     }
@@ -281,6 +285,9 @@ impl HistoryKeeper {
         }
         *lock(&self.shared.history.committing) = Seq::ZERO;
         let extended = self.work(BYTES_PER_SECOND, |disk, keeper| blocks::extend(disk, keeper, wanted));
+        if extended != Some(Extended::Further) {
+            self.unsupplied = Some(first);
+        }
         if extended == Some(Extended::Lacks) && self.all_lack && self.gone_below.replace(first) != Some(first)
         {
             tracing::warn!(event = "blocks_unavailable", %first, "no other member has the blocks below {first}; to read them, use a backup");

@@ -110,3 +110,15 @@ fn d9_a_power_cut_at_any_operation_of_the_way_back_loses_nothing() {
         }
     }
 }
+
+#[test]
+fn d9_a_start_removes_the_places_of_kept_files_that_are_gone() {
+    let mut disk = filled(&chain(TIP), SMALL, 0).disk;
+    let before = disk.list().unwrap();
+    for name in ["0000000000000001.places.kept-1", "0000000000000002.places.kept-1.new"] {
+        disk.create(name, 9).unwrap();
+    }
+    let mut store = Store::open_with(disk.clone(), LEDGER, SMALL, Seq::ZERO).unwrap();
+    assert_eq!(disk.list().unwrap(), before);
+    store.keep_all().unwrap();
+}

@@ -73,9 +73,11 @@ impl From<BackupError> for Failure {
             BackupError::State(error) if error.is_of_disk() => of(ErrorCode::Io),
             BackupError::Gap { .. } => {
                 of(ErrorCode::BadInput)
-                    .why("the node has removed blocks that the backup lacks (retain-days or retain-blocks)")
+                    .why("the node has removed blocks that the backup lacks (retain-days or retain-blocks), \
+                          or has yet to fetch them")
                     .fix(
-                        "create a new backup in another directory, or add to this backup from a node \
+                        "if `quorate status` shows a gap in the node's history, wait until it is closed. Otherwise \
+                         create a new backup in another directory, or add to this backup from a node \
                          that keeps more blocks",
                     )
             }

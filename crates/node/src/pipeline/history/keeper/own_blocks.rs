@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 /// A replica without a state executes these blocks only if no peer supplies one: not for this long
 /// after the start, nor after a part has arrived.
 const PATIENCE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(60));
+/// Some transfers never end.
+const MAX_PATIENCE: Duration = Duration::from_secs(3_600);
 /// How many bytes of earlier epochs' blocks are executed in one step.
 const STEP_BYTES: usize = 1 << 20;
 
@@ -45,7 +47,10 @@ impl HistoryKeeper {
             && let Ok(folder) = shared.directory.with(|directory| directory.blocks())
         {
             let anchor = self.stable.as_ref().map(|stable| (stable.height, stable.header));
-            self.own.kept = Some(KeptBlocks::open(RealDisk::open(&folder)?, shared.trust.ledger(), anchor)?);
+            let kept = RealDisk::open(&folder)
+                .and_then(|disk| KeptBlocks::open(disk, shared.trust.ledger(), anchor));
+            self.own.kept =
+                Some(kept.inspect_err(|_| shared.history.knows_kept_blocks.store(false, Ordering::SeqCst))?);
         }
         if let Some(kept) = &mut self.own.kept {
             let stored = shared.state_store.with(|store| store.position()).ok().flatten();
@@ -69,10 +74,13 @@ impl HistoryKeeper {
         let (kept, status) = (self.own.kept.as_ref()?, self.shared.status());
         let to = status.stable_checkpoint.min(kept.extent()?.1);
         let (lowest, tip) = (kept.unbroken_from(to), self.shared.blocks.with(|blocks| blocks.tip()).ok()?);
-        // A peer's state leads past a gap only within this epoch.
-        let is_reached = lowest <= tip.next() && self.own.lacking <= tip;
-        let floor = if is_reached { tip } else { self.own.lacking.max(self.shared.trust.members().after()) };
-        let from = lowest.max(floor.max(status.executed).next());
+        // The store may be ahead of the core while it gets the blocks of earlier epochs.
+        let from = if lowest <= tip.next() && self.own.lacking <= tip {
+            status.executed.next()
+        } else {
+            // A peer's state leads past a gap only within this epoch.
+            lowest.max(self.own.lacking.max(self.shared.trust.members().after()).max(status.executed).next())
+        };
         (from <= to).then_some(KeptAhead { from: from.get(), to: to.get() })
     }
 
@@ -81,7 +89,8 @@ impl HistoryKeeper {
         let status = self.shared.status();
         let heard = lock(&self.shared.history.mail).last_part;
         let is_patient = heard.map_or(self.own.began.elapsed() < PATIENCE.0, |at| at.elapsed() < PATIENCE.1);
-        let awaits_state = status.committed == Seq::ZERO && is_patient;
+        let awaits_state =
+            status.committed == Seq::ZERO && is_patient && self.own.began.elapsed() < MAX_PATIENCE;
         if awaits_state || status.installing || status.phase == Phase::Halted {
             Ok(false)
         } else if status.committed < self.shared.trust.members().after() {
