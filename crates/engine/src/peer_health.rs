@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How often the replica checks for silent peers while it watches the primary. A peer counts as
-/// quiet after one interval without a message. While the primary is quiet, the replica pings all
-/// quiet peers.
+/// quiet after one interval without a message. The replica pings a quiet primary at this interval,
+/// and during an alarm all quiet peers.
 const PING_INTERVAL: Duration = Duration::from_millis(25);
 /// How often each peer is pinged even when this replica is not watching the primary. These PINGs
 /// measure the round-trip time.
@@ -24,8 +24,8 @@ const MIN_SECONDED_SILENCE: Duration = Duration::from_millis(100);
 /// therefore does not count a longer gap as silence of its peers.
 const MAX_INTERVALS_BETWEEN_LOOKS: u32 = 2;
 /// A peer counts as available for a view change only if this replica has heard from it recently.
-/// "Recently" means within this time or within two round trips, whichever is longer. While the
-/// primary is silent, the replica pings quiet peers every [`PING_INTERVAL`], so a working peer
+/// "Recently" means within this time or within two round trips, whichever is longer. During an
+/// alarm, the replica pings quiet peers every [`PING_INTERVAL`], so a working peer
 /// answers in time.
 const HEARD_RECENTLY: Duration = Duration::from_millis(75);
 /// How many unanswered PINGs the replica tracks per peer.
@@ -60,8 +60,18 @@ struct Link {
     path: Option<Duration>,
     /// When the last PING was sent.
     pinged: Option<Monotonic>,
+    /// When the first PING since the peer's last message was sent.
+    asked: Option<Monotonic>,
     /// The send time of each unanswered PING, keyed by the PING's number.
     waiting: BTreeMap<u64, Monotonic>,
+}
+
+impl Link {
+    /// Whether a PING has had a round trip and one more [`PING_INTERVAL`], and the peer has sent nothing since.
+    fn is_overdue(&self, now: Monotonic) -> bool {
+        let limit = self.smoothed.unwrap_or_default() + PING_INTERVAL;
+        !self.connected || self.asked.is_some_and(|asked| now.since(asked) >= limit)
+    }
 }
 
 /// This replica's measurements of its peers.
@@ -76,6 +86,11 @@ pub(crate) struct PeerHealth {
     /// it is suspended. It also grows while the replica hears from too few members for a view
     /// change, as when it is cut off.
     blind: Duration,
+    /// The part of the primary's silence in which this replica has heard too few peers, but they may only have had
+    /// nothing to say. It counts as silence once they answer, and is added to `blind` if they do not.
+    unconfirmed: Duration,
+    /// Since when the watched primary's answer to a PING is overdue.
+    alarm: Option<Monotonic>,
     silent: bool,
     /// The watched primary, the time at which this replica began to watch it, and the value of
     /// `blind` at that time.
@@ -97,10 +112,10 @@ impl PeerHealth {
     pub(crate) fn connected(&mut self, peer: ReplicaId, connected: bool, now: Monotonic) {
         let link = self.peers.entry(peer).or_default();
         link.connected = connected;
-        link.pinged = None;
+        (link.pinged, link.asked) = (None, None);
         link.waiting.clear();
         if connected {
-            (link.heard, link.blind) = (Some(now), self.blind);
+            self.note_life(peer, now);
         }
     }
 
@@ -126,21 +141,29 @@ impl PeerHealth {
     }
 
     /// Records a check of the peers at `now`. Adds the time since the previous check to `blind` if
-    /// that time was too long, or if this replica hears from too few peers for a view change.
+    /// that time was too long, or if this replica hears from too few peers although it has asked them.
     fn look(&mut self, now: Monotonic) {
         let gap = now.since(self.looked);
-        if gap > PING_INTERVAL * MAX_INTERVALS_BETWEEN_LOOKS || self.hears_too_few(now) {
+        if gap > PING_INTERVAL * MAX_INTERVALS_BETWEEN_LOOKS {
             self.blind += gap;
+        } else {
+            self.unconfirmed += gap;
+        }
+        if !self.hears_too_few(None, now) {
+            self.unconfirmed = Duration::ZERO;
+        } else if self.alarm.is_some() && self.hears_too_few(self.alarm, now) {
+            self.blind += std::mem::take(&mut self.unconfirmed);
         }
         self.looked = now;
     }
 
-    /// Whether this replica is hearing from too few other backups to complete a view change.
-    fn hears_too_few(&self, now: Monotonic) -> bool {
+    /// Whether this replica is hearing from too few other backups to complete a view change. If they
+    /// were `asked` at some time, those count too that may still answer.
+    fn hears_too_few(&self, asked: Option<Monotonic>, now: Monotonic) -> bool {
         let Some((primary, ..)) = self.watched else { return false };
         let lately = |link: &Link| {
             let lately = HEARD_RECENTLY.max(link.smoothed.unwrap_or_default() * 2);
-            link.heard.is_some_and(|heard| now.since(heard) <= lately)
+            link.heard.max(asked).is_some_and(|heard| now.since(heard) <= lately)
         };
         self.peers.iter().filter(|(peer, link)| **peer != primary && lately(link)).count() < self.others
     }
@@ -148,8 +171,15 @@ impl PeerHealth {
     /// Records that a message arrived from `peer`. Any message is a sign of life.
     pub(crate) fn heard(&mut self, peer: ReplicaId, now: Monotonic) {
         self.look(now);
+        self.note_life(peer, now);
+    }
+
+    fn note_life(&mut self, peer: ReplicaId, now: Monotonic) {
         let link = self.peers.entry(peer).or_default();
-        (link.heard, link.blind) = (Some(now), self.blind);
+        (link.heard, link.blind, link.asked) = (Some(now), self.blind, None);
+        if self.watched.is_some_and(|(primary, ..)| primary == peer) {
+            (self.unconfirmed, self.alarm) = (Duration::ZERO, None);
+        }
     }
 
     pub(crate) fn pong(&mut self, peer: ReplicaId, number: u64, now: Monotonic) {
@@ -184,24 +214,26 @@ impl PeerHealth {
     }
 
     /// Returns the PINGs to send now. `watched` is the primary's id if this replica is watching the
-    /// primary (see [`Self::watches`]). While a watched primary is quiet, the replica pings every
-    /// quiet peer, not just the primary. If the other peers answer, the replica knows that its own
-    /// network connection works.
+    /// primary (see [`Self::watches`]). An idle primary is quiet, so that alone concerns no other peer. If its
+    /// answer is overdue, the replica raises an *alarm*, and pings every quiet peer. If those answer, it knows
+    /// that its own network connection works.
     pub(crate) fn pings(&mut self, now: Monotonic, watched: Option<ReplicaId>) -> Vec<(ReplicaId, Message)> {
         let mut pings = Vec::new();
         self.look(now);
         let quiet = |since: Option<Monotonic>| since.is_none_or(|since| now >= since.plus(PING_INTERVAL));
         let alarmed =
-            watched.is_some_and(|primary| quiet(self.peers.get(&primary).and_then(|link| link.heard)));
+            watched.is_some_and(|primary| self.peers.get(&primary).is_none_or(|link| link.is_overdue(now)));
+        self.alarm = alarmed.then(|| self.alarm.unwrap_or(now));
         for (peer, link) in self.peers.iter_mut().filter(|(_, link)| link.connected) {
             let due = link.pinged.is_none_or(|pinged| now >= pinged.plus(IDLE_PING_INTERVAL));
-            let asked = alarmed && quiet(link.pinged) && quiet(link.heard);
+            let asked = (alarmed || watched == Some(*peer)) && quiet(link.pinged) && quiet(link.heard);
             if !due && !asked {
                 continue;
             }
             let number = self.next_number;
             self.next_number += 1;
             link.pinged = Some(now);
+            link.asked.get_or_insert(now);
             link.waiting.retain(|_, sent| now.since(*sent) <= SAMPLE_LIFETIME);
             // If too many PINGs are unanswered, keep tracking the oldest ones and do not track the
             // new one. A very slow peer answers the oldest PINGs first, so forgetting them would
@@ -261,7 +293,7 @@ impl PeerHealth {
             Some((watched, since, blind)) if watched == primary => (since, blind),
             _ => {
                 self.watched = Some((primary, now, self.blind));
-                self.silent = false;
+                (self.silent, self.unconfirmed) = (false, Duration::ZERO);
                 (now, self.blind)
             }
         };
@@ -274,7 +306,7 @@ impl PeerHealth {
         };
         let (last, blind) =
             link.heard.map_or((since, blind), |heard| (heard, link.blind).max((since, blind)));
-        let silent = waiting && now.since(last).saturating_sub(self.blind - blind) > limit;
+        let silent = waiting && now.since(last).saturating_sub(self.blind - blind + self.unconfirmed) > limit;
         let changed = silent != self.silent;
         self.silent = silent;
         changed.then_some(silent)

@@ -89,18 +89,15 @@ fn pings_are_rare_unless_the_primary_is_quiet_while_requests_wait() {
     };
     assert_eq!(pinged(&mut links, 25, None), [other], "a new link is measured");
     assert_eq!(pinged(&mut links, 900, None), []);
-    assert_eq!(
-        pinged(&mut links, 900, Some(PRIMARY)),
-        [PRIMARY, other],
-        "the primary was not heard recently: all peers are asked"
-    );
+    assert_eq!(pinged(&mut links, 900, Some(PRIMARY)), [PRIMARY], "the primary was not heard recently");
     assert_eq!(pinged(&mut links, 910, Some(PRIMARY)), []);
     links.heard(PRIMARY, at(920));
     assert_eq!(pinged(&mut links, 930, Some(PRIMARY)), [], "the messages of the primary are a sign of life");
-    assert_eq!(pinged(&mut links, 945, Some(PRIMARY)), [PRIMARY, other]);
-    assert_eq!(links.next_look(false, at(950)), Some(at(1_945)));
+    assert_eq!(pinged(&mut links, 945, Some(PRIMARY)), [PRIMARY]);
     assert_eq!(links.next_look(true, at(950)), Some(at(970)), "a quiet primary is asked on time");
-    assert_eq!(pinged(&mut links, 1_945, None), [PRIMARY, other], "each link is measured once a second");
+    assert_eq!(pinged(&mut links, 971, Some(PRIMARY)), [PRIMARY, other], "its answer is overdue");
+    assert_eq!(links.next_look(false, at(980)), Some(at(1_971)));
+    assert_eq!(pinged(&mut links, 1_971, None), [PRIMARY, other], "each link is measured once a second");
     links.connected(PRIMARY, false, at(2_020));
     assert_eq!(pinged(&mut links, 4_000, Some(PRIMARY)), [other]);
     assert_eq!((links.count_connected(), links.rtt(PRIMARY)), (1, None));
@@ -214,6 +211,63 @@ fn late_answers_of_distant_members_are_no_silence() {
     let answer_timeout = 8 * 150;
     let noticed = noticed.expect("a dead primary is noticed");
     assert!((150 + answer_timeout..150 + answer_timeout + 250).contains(&noticed), "after {noticed} ms");
+}
+
+/// A backup of four whose requests wait for three seconds. Its peers send nothing but PONGs, after `rtt`
+/// milliseconds, while `answers` holds. Returns the PINGs to other backups, and when it finds the primary silent.
+fn watch(rtt: u64, doubted: bool, answers: impl Fn(ReplicaId, u64) -> bool) -> (usize, Option<u64>) {
+    let mut links = PeerHealth::default();
+    links.need_others(2);
+    ReplicaId::all(3).for_each(|peer| links.connected(peer, true, at(0)));
+    let (mut under_way, mut to_backups) = (Vec::<(u64, ReplicaId, u64)>::new(), 0);
+    for millis in 0..4_000 {
+        let (now, waiting) = (at(millis), millis >= 1_000);
+        let due = Vec::from_iter(under_way.extract_if(.., |(due, ..)| *due <= millis));
+        let pongs = Vec::from_iter(due.into_iter().filter(|(_, peer, _)| answers(*peer, millis)));
+        if pongs.is_empty() && links.next_look(waiting, now).is_some_and(|look| look > now) {
+            continue;
+        }
+        for (_, peer, number) in pongs {
+            links.heard(peer, now);
+            links.pong(peer, number, now);
+        }
+        for (peer, ping) in links.pings(now, waiting.then_some(PRIMARY)) {
+            let Message::Notice(Notice::Ping { number }) = ping else { panic!("a PING") };
+            under_way.push((millis + rtt, peer, number));
+            to_backups += usize::from(peer != PRIMARY);
+        }
+        if links.silence_changed(PRIMARY, (waiting, doubted), now) == Some(true) {
+            return (to_backups, Some(millis));
+        }
+    }
+    (to_backups, None)
+}
+
+#[test]
+fn v1_backups_ping_each_other_once_a_second_while_the_primary_answers() {
+    for rtt in [1, 20, 80, 300] {
+        assert_eq!(watch(rtt, false, |_, _| true), (2 * 4, None), "round trip of {rtt} ms");
+    }
+}
+
+#[test]
+fn v1_asking_the_other_backups_takes_no_extra_time() {
+    for rtt in [1, 10, 24, 40, 80, 150] {
+        for (doubted, limit) in [(false, (8 * rtt).max(200)), (true, (4 * rtt).max(100))] {
+            let (_, noticed) = watch(rtt, doubted, |peer, millis| peer != PRIMARY || millis <= 1_500);
+            let noticed = noticed.expect("a dead primary is noticed");
+            assert!(noticed <= 1_500 + limit + 25, "round trip of {rtt} ms, {doubted}: at {noticed} ms");
+        }
+    }
+}
+
+#[test]
+fn v1_a_backup_that_is_cut_off_suspects_no_primary() {
+    for doubted in [false, true] {
+        // The other backups are back a little before the primary.
+        let back = |peer| if peer == PRIMARY { 2_550 } else { 2_500 };
+        assert_eq!(watch(1, doubted, |peer, millis| !(1_500..back(peer)).contains(&millis)).1, None);
+    }
 }
 
 #[test]
