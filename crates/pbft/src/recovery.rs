@@ -5,6 +5,7 @@
 //!    vote again.
 //! 3. [`repair`] compares the STATUS of a peer with what this replica holds, and resends the rest.
 //!    [`copies`] holds back what may still be on its way, and [`arrivals`] keeps the peer from asking.
+//!    [`turns`] lets one peer send what all of them have.
 //! 4. [`catching_up`] fetches certified blocks if the replica is further behind. [`fetch`] answers
 //!    such requests from peers.
 //! 5. [`transfer`] installs a fetched state if the peers have removed those blocks.
@@ -21,3 +22,4 @@ mod repair;
 mod restart;
 pub(crate) mod signal;
 pub(crate) mod transfer;
+pub(crate) mod turns;

@@ -16,6 +16,7 @@ use crate::progress::Progress;
 use crate::recovery::arrivals::Arrivals;
 use crate::recovery::copies::Copies;
 use crate::recovery::handshake::StartupHandshake;
+use crate::recovery::turns::Turns;
 use crate::safety_rules::SafetyRules;
 use crate::timers::{Timer, Timers};
 use crate::verdict::{Evidence, Ignored, Verdict};
@@ -61,6 +62,7 @@ pub struct Replica<S> {
     pub(crate) turnaround: Turnaround,
     pub(crate) lane: Lane,
     pub(crate) copies: Copies,
+    pub(crate) turns: Turns,
     pub(crate) arrivals: Arrivals,
     pub(crate) left_behind: LeftBehind,
     pub(crate) service: Service,
@@ -151,6 +153,7 @@ impl<S: Signer> Replica<S> {
             turnaround: Turnaround::default(),
             lane: Lane::default(),
             copies: Copies::default(),
+            turns: Turns::default(),
             arrivals: Arrivals::default(),
             left_behind: LeftBehind::default(),
             service: Service::default(),

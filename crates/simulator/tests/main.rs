@@ -12,6 +12,7 @@ mod reopen;
 mod roles;
 mod scenarios;
 mod seeds;
+mod traffic;
 mod twins;
 mod worst;
 

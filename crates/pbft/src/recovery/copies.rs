@@ -33,7 +33,8 @@ enum Item {
     Batch(LedgerTime, Option<Signature>),
     Block(Seq),
     ViewChange(View),
-    NewView(View),
+    /// With whether it carries VIEW-CHANGEs.
+    NewView(View, bool),
 }
 
 impl Item {
@@ -52,7 +53,9 @@ impl Item {
             }
             Message::ViewChange(view_change) => (Self::ViewChange(view_change.view()), size(view_change)),
             Message::NewView(new_view) => {
-                (Self::NewView(new_view.view()), new_view.view_changes.iter().map(|one| size(one)).sum())
+                let carried: usize = new_view.view_changes.iter().map(|one| size(one)).sum();
+                let item = Self::NewView(new_view.view(), !new_view.view_changes.is_empty());
+                (item, carried + STATEMENT_BYTES * new_view.proposals.len())
             }
             _ => return None,
         })

@@ -1,7 +1,7 @@
 //! Answers the FETCHes of peers, within a budget of bytes for each peer (V8, V9, T1, R1).
 
 use crate::outbox::{Effect, Outbox};
-use crate::recovery::repair::STATEMENT_BYTES;
+use crate::recovery::repair::{STATEMENT_BYTES, held_for, without};
 use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
@@ -31,8 +31,8 @@ impl<S: Signer> Replica<S> {
                 batch.map(|batch| (batch.batch().size(), Message::Batch(batch.batch().clone())))
             }
             Fetch::ViewChange { sender, digest } => {
-                let whole = self.new_view_naming(*sender, digest);
-                whole.map(|whole| (size_of(&whole), Message::NewView(whole)))
+                let answer = self.fetched_new_view(from, (*sender, *digest));
+                answer.map(|answer| (size_of(&answer), Message::NewView(answer)))
             }
             Fetch::Blocks { from: first } => {
                 // The size of the answer is not known here, because the block store builds the
@@ -102,9 +102,13 @@ impl<S: Signer> Replica<S> {
         true
     }
 
-    fn new_view_naming(&self, sender: ReplicaId, digest: &Digest) -> Option<Arc<NewView>> {
+    /// V8: the NEW-VIEW that names `named`, with the VIEW-CHANGEs that the STATUS of peer `to` lacks. Releases up
+    /// to 0.3.0 send no STATUS with their FETCH. They ask for the first VIEW-CHANGE, and get all.
+    fn fetched_new_view(&self, to: ReplicaId, named: (ReplicaId, Digest)) -> Option<Arc<NewView>> {
         let accepted = self.view.new_view()?;
         let Statement::NewView { chosen, .. } = &accepted.statement.statement else { return None };
-        chosen.contains(&(sender, *digest)).then(|| accepted.clone())
+        let is_first = chosen.iter().position(|one| *one == named)? == 0;
+        let status = self.peers.status.get(&to).filter(|_| !is_first);
+        Some(without(accepted, status.map_or(0, |status| held_for(accepted, status))))
     }
 }

@@ -1,19 +1,20 @@
 //! Retransmission of lost messages (R1). Each replica reports what it holds in a STATUS, and its
-//! peers resend what is missing.
+//! peers resend what is missing. They take turns with what any of them could send (R5).
 
 use crate::normal::slot::{Slot, Vote, bit, bitmap};
 use crate::normal::weight::crossing_time;
 use crate::outbox::{Effect, Outbox};
 use crate::recovery::copies::LARGE_BYTES;
 use crate::recovery::signal::Signal;
+use crate::recovery::turns::{Lack, Turn};
 use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    CheckpointProof, Digest, Message, Notice, Now, Proposal, ReplicaId, Seq, Signature, SignedStatement,
-    SlotStatus, Statement, StatementKind, Status, View, limits,
+    CheckpointProof, Digest, Message, NewView, Notice, Now, Proposal, ReplicaId, Seq, Signature,
+    SignedStatement, SlotStatus, Statement, StatementKind, Status, View, limits,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -162,6 +163,7 @@ impl<S: Signer> Replica<S> {
         }
         self.send_stored(out);
         self.copies.reconnected(peer);
+        self.turns.reconnected(peer);
         if peer == self.primary() {
             self.arrivals.lost = self.arrivals.lost.max(self.announced());
         }
@@ -217,12 +219,13 @@ impl<S: Signer> Replica<S> {
         if !self.may_repair(from, now) {
             return Verdict::Accepted;
         }
-        let mut answers = Outbox::new();
-        self.repair_view(from, &status, &mut answers);
-        self.repair_checkpoint(from, &status, &mut answers);
-        self.repair_slots(now, from, &status, &mut answers);
+        let (mut turn, mut answers) = (self.begin_turn(from, now.monotonic), Outbox::new());
+        self.repair_view(&mut turn, &status, &mut answers);
+        self.repair_checkpoint(&mut turn, &status, &mut answers);
+        self.repair_slots(now, &mut turn, &status, &mut answers);
         out.answer(answers, &mut self.copies, now.monotonic);
-        self.repair_attests(now, from, &status, out);
+        self.repair_attests(now, &mut turn, &status, out);
+        self.turns.end(turn);
         Verdict::Accepted
     }
 
@@ -237,13 +240,21 @@ impl<S: Signer> Replica<S> {
         true
     }
 
-    fn repair_view(&self, to: ReplicaId, status: &Status, out: &mut Outbox) {
+    fn repair_view(&self, turn: &mut Turn, status: &Status, out: &mut Outbox) {
+        let to = turn.to;
         let waiting = status.view == self.view.number() && !status.active;
         if self.view.is_active() {
             if (status.view < self.view.number() || waiting)
                 && let Some(accepted) = self.view.new_view()
+                && (turn.sends(Lack::NewView(accepted.view())) || self.is_primary())
             {
-                out.send(to, Message::NewView(accepted.clone()));
+                let left_out = match turn.owes_view_changes(accepted.view()) {
+                    None => u128::MAX,
+                    Some(owed) if owed < self.view.timeout() => held_for(accepted, status),
+                    // The STATUS of a release up to 0.3.0 also counts a VIEW-CHANGE other than the named one.
+                    Some(_) => 0,
+                };
+                out.send(to, Message::NewView(without(accepted, left_out)));
             }
             return;
         }
@@ -258,9 +269,11 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    fn repair_checkpoint(&self, to: ReplicaId, status: &Status, out: &mut Outbox) {
+    fn repair_checkpoint(&self, turn: &mut Turn, status: &Status, out: &mut Outbox) {
+        let to = turn.to;
         if status.stable_checkpoint < self.progress.stable_checkpoint()
             && let CheckpointProof::Checkpoint(certificate) = self.progress.stable_proof()
+            && turn.sends(Lack::Checkpoint)
         {
             out.send(to, Message::BlockCertificate(certificate.clone()));
             return;
@@ -275,10 +288,10 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// Sends peer `to` what it still needs to execute its next slots: certificates, batches and
+    /// Sends the asker what it still needs to execute its next slots: certificates, batches and
     /// this replica's own statements. Once `repair_bytes` bytes have been sent, finishes the
     /// current slot and stops.
-    fn repair_slots(&self, now: Now, to: ReplicaId, status: &Status, out: &mut Outbox) {
+    fn repair_slots(&self, now: Now, turn: &mut Turn, status: &Status, out: &mut Outbox) {
         let mut budget = self.config.tuning.repair_bytes;
         let first = status.executed.next();
         let end = first.plus(limits::STATUS_SLOTS as u64);
@@ -294,7 +307,7 @@ impl<S: Signer> Replica<S> {
             {
                 continue;
             }
-            let spent = self.repair_slot(to, status, *seq, slot, held, out);
+            let spent = self.repair_slot(turn, status, *seq, slot, held, out);
             if spent >= budget && !mutant(Mutant::UnlimitedRepair) {
                 return;
             }
@@ -304,13 +317,14 @@ impl<S: Signer> Replica<S> {
 
     fn repair_slot(
         &self,
-        to: ReplicaId,
+        turn: &mut Turn,
         status: &Status,
         seq: Seq,
         slot: &Slot,
         held: Option<&SlotStatus>,
         out: &mut Outbox,
     ) -> usize {
+        let to = turn.to;
         let same_view =
             status.view == self.view.number() && status.active && self.view.is_active() && self.can_vote();
         if let Some(held) = held.filter(|held| held.committed) {
@@ -326,8 +340,13 @@ impl<S: Signer> Replica<S> {
         // R4: all peers get this STATUS, so a large batch goes out only for a FETCH.
         let small =
             |digest: &Digest| slot.batches.get(digest).filter(|batch| batch.batch().size() < LARGE_BYTES);
+        let certificate = slot.commit_certificate.as_ref().filter(|_| slot.committed.is_some());
+        if (certificate.is_some() || slot.block.is_some()) && !turn.sends(Lack::Slot(seq)) {
+            // The peers before this one may lack the certificate, and the asker only this replica's votes.
+            return if has_proposal && same_view { self.resend_votes(to, seq, slot, held, out) } else { 0 };
+        }
         let mut spent = 0;
-        if let Some(certificate) = slot.commit_certificate.as_ref().filter(|_| slot.committed.is_some()) {
+        if let Some(certificate) = certificate {
             spent += STATEMENT_BYTES * certificate.commits.len();
             out.send(to, Message::CommitCertificate(certificate.clone()));
             let lacks = wanted == Some(certificate.digest) || !has_proposal;
@@ -344,7 +363,9 @@ impl<S: Signer> Replica<S> {
             out.send(to, Message::Block(Arc::new(block)));
             return spent;
         }
-        if let Some(batch) = wanted.as_ref().and_then(small) {
+        if let Some(batch) = wanted.as_ref().and_then(small)
+            && turn.sends(Lack::Slot(seq))
+        {
             spent += batch.batch().size();
             out.send(to, Message::Batch(batch.batch().clone()));
         }
@@ -431,20 +452,24 @@ impl<S: Signer> Replica<S> {
     }
 
     /// M8: sends a peer the block certificates that it lacks. If this replica has no certificate
-    /// for one of those blocks either, it sends its own ATTEST instead.
-    fn repair_attests(&mut self, now: Now, to: ReplicaId, status: &Status, out: &mut Outbox) {
-        let mut seq = status.certified.next();
+    /// for one of those blocks either, or it is not its turn, it sends its own ATTEST instead.
+    fn repair_attests(&mut self, now: Now, turn: &mut Turn, status: &Status, out: &mut Outbox) {
+        let (to, mut seq) = (turn.to, status.certified.next());
         let in_memory = self.attestations.certificates.contains_key(&seq)
             || self.safety.vote(seq, StatementKind::Attest).is_some();
         if !in_memory && seq <= self.attestations.certified() && seq <= status.executed {
-            self.supply_certificates(now, to, seq, out);
+            if turn.sends(Lack::Certificate(seq)) {
+                self.supply_certificates(now, to, seq, out);
+            }
             return;
         }
         for _ in 0..ATTESTS_PER_STATUS {
             if seq > status.executed || seq > self.progress.executed() {
                 return;
             }
-            if let Some(certificate) = self.attestations.certificates.get(&seq) {
+            if let Some(certificate) = self.attestations.certificates.get(&seq)
+                && turn.sends(Lack::Certificate(seq))
+            {
                 out.send(to, Message::BlockCertificate(certificate.clone()));
             } else if let Some(own) = self.safety.vote(seq, StatementKind::Attest)
                 && (seq != status.certified.next() || status.attests & bit(self.me()) == 0)
@@ -466,6 +491,18 @@ impl<S: Signer> Replica<S> {
             out.push(Effect::SupplyBlocks { to, from });
         }
     }
+}
+
+/// The members whose VIEW-CHANGEs for `new_view` the sender of `status` has.
+pub(super) fn held_for(new_view: &NewView, status: &Status) -> u128 {
+    if status.view == new_view.view() { status.view_changes } else { 0 }
+}
+
+/// `new_view` without the VIEW-CHANGEs of the `members` in a bitmap.
+pub(super) fn without(new_view: &NewView, members: u128) -> Arc<NewView> {
+    let mut part = new_view.clone();
+    part.view_changes.retain(|one| members & bit(one.statement.signer) == 0);
+    Arc::new(part)
 }
 
 /// Whether `me` is one of the `count` members that resend the proposal for slot `seq` to peer `to`.

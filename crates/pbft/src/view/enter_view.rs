@@ -90,7 +90,9 @@ impl<S: Signer> Replica<S> {
         // VIEW-CHANGE sends FETCH (V8).
         let brief = NewView { view_changes: Vec::new(), ..new_view.clone() };
         self.enter_view(now, Arc::new(new_view), &reproposals, out);
-        out.broadcast(Message::NewView(Arc::new(brief)));
+        let message = Message::NewView(Arc::new(brief));
+        self.copies.note_broadcast(self.n(), &message, now.monotonic);
+        out.broadcast(message);
     }
 
     /// V8: accepts `new_view` on two conditions. The sender must be the primary of the new view,
@@ -109,13 +111,13 @@ impl<S: Signer> Replica<S> {
         {
             return Verdict::Ignored(Ignored::Stale);
         }
-        let named: Option<Vec<Arc<ViewChange>>> = chosen
+        let named: Vec<Arc<ViewChange>> = chosen
             .iter()
-            .map(|(sender, digest)| self.named_view_change(*sender, digest, &new_view))
+            .filter_map(|(sender, digest)| self.named_view_change(*sender, digest, &new_view))
             .collect();
-        let Some(named) = named else {
-            return self.await_view_changes(new_view, out);
-        };
+        if named.len() < chosen.len() {
+            return self.await_view_changes(NewView { view_changes: named, ..(*new_view).clone() }, out);
+        }
         let (members, parameters) = (&self.config.members, &self.config.parameters);
         let follows =
             reproposals::verify_new_view(&signed.statement, signed.signer, members, parameters, &named);
@@ -140,7 +142,8 @@ impl<S: Signer> Replica<S> {
         new_view: &NewView,
     ) -> Option<Arc<ViewChange>> {
         let ledger = self.config.members.ledger();
-        let held = self.view.view_changes().get(&sender);
+        let pending = self.view.pending_new_view().into_iter().flat_map(|pending| &pending.view_changes);
+        let held = pending.chain(self.view.view_changes().get(&sender));
         new_view
             .view_changes
             .iter()
@@ -152,8 +155,9 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V8: keeps `new_view` for later, because this replica lacks some of the VIEW-CHANGEs that
-    /// `new_view` names. Asks the primary for all the VIEW-CHANGEs.
-    fn await_view_changes(&mut self, new_view: Arc<NewView>, out: &mut Outbox) -> Verdict {
+    /// `new_view` names, and asks the primary for those. `new_view` carries the others, since a faulty
+    /// member could replace its own by a higher one meanwhile (V4).
+    fn await_view_changes(&mut self, new_view: NewView, out: &mut Outbox) -> Verdict {
         let Statement::NewView { chosen, .. } = &new_view.statement.statement else {
             return Verdict::Ignored(Ignored::Invalid);
         };
@@ -165,12 +169,14 @@ impl<S: Signer> Replica<S> {
             return Verdict::Ignored(Ignored::TooFarAhead);
         }
         let known = pending.is_some_and(|pending| pending.view() == new_view.view());
-        if !known && let Some((sender, digest)) = chosen.first().copied() {
-            let fetch = Fetch::ViewChange { sender, digest };
-            out.send(new_view.statement.signer, Message::Notice(Notice::Fetch(fetch)));
-        }
+        let (primary, last) = (new_view.statement.signer, chosen.last().copied());
         hit("a NEW-VIEW waits for its VIEW-CHANGEs");
-        self.view.keep_pending(new_view);
+        self.view.keep_pending(Arc::new(new_view));
+        // The STATUS says which are missing. A FETCH for the first one would bring all.
+        if !known && let Some((sender, digest)) = last {
+            out.send(primary, Message::Notice(Notice::Status(self.own_status())));
+            out.send(primary, Message::Notice(Notice::Fetch(Fetch::ViewChange { sender, digest })));
+        }
         Verdict::Accepted
     }
 

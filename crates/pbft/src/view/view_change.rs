@@ -197,10 +197,19 @@ impl<S: Signer> Replica<S> {
         u16::try_from(arrived).unwrap_or(u16::MAX)
     }
 
-    /// The members that have sent VIEW-CHANGEs for this view or a higher one (V6), as a bitmap.
+    /// The members that have sent VIEW-CHANGEs for this view or a higher one (V6), as a bitmap. Of those that
+    /// this view's pending NEW-VIEW names, only the named VIEW-CHANGE counts (V8).
     pub(crate) fn view_change_bits(&self) -> u128 {
         let latest = self.view.view_changes().iter();
-        bitmap(latest.filter(|(_, held)| held.view() >= self.view.number()).map(|(sender, _)| *sender))
+        let held =
+            bitmap(latest.filter(|(_, held)| held.view() >= self.view.number()).map(|(sender, _)| *sender));
+        if let Some(pending) = self.view.pending_new_view().filter(|one| one.view() == self.view.number())
+            && let Statement::NewView { chosen, .. } = &pending.statement.statement
+        {
+            let found = bitmap(pending.view_changes.iter().map(|one| one.statement.signer));
+            return (held & !bitmap(chosen.iter().map(|(sender, _)| *sender))) | found;
+        }
+        held
     }
 
     /// V6: no NEW-VIEW came in time. Doubles the timeout, up to its maximum, and suspects the view. If this replica

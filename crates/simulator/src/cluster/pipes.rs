@@ -39,6 +39,12 @@ impl Pipes {
 }
 
 impl Cluster {
+    /// Gives each member one uplink, which carries all its messages from here on. `delay` is one way, in
+    /// microseconds.
+    pub fn set_uplinks(&mut self, bytes_per_second: u64, delay: u64) {
+        self.pipes = Some(Pipes::new(bytes_per_second, delay, true));
+    }
+
     pub(super) fn pipe(&mut self, mut frame: InFlight) {
         let Some(pipes) = &mut self.pipes else { return };
         let (path, bytes) = ((frame.from, (!pipes.has_uplinks).then_some(frame.to)), frame.sent.bytes);

@@ -5,8 +5,8 @@ use quorate_pbft::{Phase, ReplicaStatus};
 use quorate_simulator::cluster::{InFlight, Network, StoredOutcome};
 use quorate_simulator::{Cluster, Random, Setup};
 use quorate_types::{
-    AccessChange, AccessRequest, Governance, Operation, Operations, Parameters, ReplicaId, SignedTransaction,
-    governance,
+    AccessChange, AccessRequest, Governance, Operation, Operations, Parameters, ReplicaId, Seq,
+    SignedTransaction, TransactionResult, governance,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -52,6 +52,8 @@ pub(crate) struct World {
     governance_calls: u64,
     steps: u64,
     pub(crate) answered: u64,
+    /// The block of each transaction that has failed, by its number.
+    pub(crate) failed_in: BTreeMap<u64, Seq>,
 }
 
 impl World {
@@ -75,6 +77,7 @@ impl World {
             governance_calls: 0,
             steps: 0,
             answered: 0,
+            failed_in: BTreeMap::new(),
         };
         world.deliver(&mut |_| true);
         world
@@ -320,6 +323,11 @@ impl World {
             let Some(waiting) = self.waiting.get(&number) else { continue };
             let transaction = waiting.transaction.clone();
             self.cluster.checkers.answered(&transaction, &answer);
+            if let Answer::Outcome(outcome) = &answer
+                && let TransactionResult::Failed { .. } = outcome.block.results[outcome.index as usize]
+            {
+                self.failed_in.insert(number, outcome.block.header.height);
+            }
             let done = match answer {
                 Answer::Outcome(_) | Answer::Superseded(_) => true,
                 // The transaction may have executed despite the refusal, for example before the
