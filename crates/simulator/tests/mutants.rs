@@ -127,7 +127,7 @@ fn a_lease_has_one_holder() -> bool {
 /// N11: the holder of a lease allows for clock skew. In this seed the primary backdates its
 /// proposals, and the holder's clock is wrong.
 fn holders_subtract_the_clock_difference() -> bool {
-    run_seed(318).is_ok()
+    run_seed(638).is_ok()
 }
 
 /// M8: a certificate has signatures from distinct members. In this seed a Byzantine replica forges
@@ -480,10 +480,10 @@ fn seeds_detect_the_mistakes_of_a_pair() {
         (Mutant::CountStandbyMark, 0, "X1 current reads"),
         (Mutant::ReserveInPair, 0, "L1 progress"),
         (Mutant::AbdicateInPair, 0, "P2 one view"),
-        (Mutant::AwaitStandbyHello, 19, "L5 the primary commits alone"),
+        (Mutant::AwaitStandbyHello, 20, "L5 the primary commits alone"),
         (Mutant::RotatePairPrimary, 0, "P3 a standby sends no statement"),
         (Mutant::AttestBeforeStored, 0, "P4 on both disks"),
-        (Mutant::IgnoreOwnCheckpoint, 304, "P5 no false alarm"),
+        (Mutant::IgnoreOwnCheckpoint, 317, "P5 no false alarm"),
         (Mutant::HandOverAlone, 0, "P7 the next primary has every block"),
     ];
     assert_eq!(expected.map(|(mutant, ..)| mutant), OF_PAIRS);
@@ -526,7 +526,7 @@ fn greedy_seeds_detect_a_mistake_for_each_of_their_properties() {
         (Mutant::DropInSilence, 0, "L6 quiet end"),
         (Mutant::OneQueueForAllKeys, 8, "L7 bounded wait"),
         (Mutant::HandOverEverything, 8, "L7 bounded wait"),
-        (Mutant::ResendAtOnce, 45, "L8 no false suspicion"),
+        (Mutant::ResendAtOnce, 249, "L8 no false suspicion"),
     ]);
 }
 
