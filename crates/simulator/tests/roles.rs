@@ -22,7 +22,7 @@ fn pass_and_reach(run: fn(u64) -> Result<Report, Box<Failure>>, seeds: &[u64], r
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_pass_and_reach_every_kind_of_event() {
     // Few seeds hide the holder of a lease. The last one here does.
-    pass_and_reach(run_roles_seed, &Vec::from_iter((0..40).chain([68])), &roles::REACHED);
+    pass_and_reach(run_roles_seed, &Vec::from_iter(0..=40), &roles::REACHED);
 }
 
 #[test]
