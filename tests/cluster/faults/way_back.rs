@@ -167,14 +167,14 @@ fn d4_no_answer_denies_what_the_index_has_yet_to_get() {
             ask("POST /v1/tx?wait_ms=30000", &signed.to_string()),
         ];
         let [status, outcome, entries, again] = asked.map(Answer::of);
-        let waits = outcome.body.contains("yet to index");
+        let waits = outcome.body.contains("yet to fetch or index");
         assert!(waits || outcome.json()["receipt"].is_string(), "{}", outcome.body);
         assert!(entries.status == 503 || entries.body.contains("the oldest entry"), "{}", entries.body);
         assert!(again.status == 503 || again.json()["receipt"].is_string(), "{}", again.body);
 
         until("the index is whole", || count_logged(&net, 0, "index_rebuilt") > rebuilt);
         assert!(Answer::of(ask("GET /v1/topics/log", "")).body.contains("the oldest entry"));
-        status.body.contains("are not indexed yet") && waits && entries.body.contains("still indexing")
+        status.body.contains("are not indexed yet") && waits && entries.body.contains("still fetching or indexing")
     });
 }
 
