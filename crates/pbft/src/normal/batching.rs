@@ -215,7 +215,13 @@ impl<S: Signer> Replica<S> {
                 self.batch_timer.since = Some((since, waiting));
                 self.timers.set(Timer::Gather, now.monotonic.plus(self.gather_quiet()));
             }
-            None => self.batch_timer.over = true,
+            None => {
+                self.batch_timer.over = true;
+                // An idle primary has waited in vain, so the next blocks must not wait for the same clients.
+                if !is_answering && self.batch_timer.since.is_some_and(|(_, before)| waiting <= before) {
+                    self.batch_timer.pool_sizes = self.batch_timer.pool_sizes.map(|size| size.min(waiting));
+                }
+            }
         }
     }
 

@@ -107,13 +107,11 @@ fn n1_full_blocks_do_not_wait_for_the_expected_requests() {
 #[test]
 fn n1_a_single_client_is_soon_served_at_once_again() {
     let mut cluster = busy_cluster();
-    for number in 1..=4 {
-        send(&mut cluster, 0..1, number);
-        assert_eq!(until_proposal(&mut cluster), Tuning::default().gather_quiet);
-        cluster.deliver_all();
-    }
+    send(&mut cluster, 0..1, 1);
+    assert_eq!(until_proposal(&mut cluster), Tuning::default().gather_quiet);
+    cluster.deliver_all();
     let before = proposed(&cluster);
-    send(&mut cluster, 0..1, 5);
+    send(&mut cluster, 0..1, 2);
     assert_eq!(proposed(&cluster), before + 1);
 }
 
