@@ -4,6 +4,7 @@ use crate::tools::commands::check;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::Write;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use support::harness::{Net, Place, until, words};
@@ -19,10 +20,10 @@ fn write(net: &Net<'_>, name: &str, content: impl AsRef<[u8]>) {
     std::fs::write(net.dir().join(name), content).unwrap();
 }
 
-/// Commits `operations` in one transaction.
-fn submit(net: &Net<'_>, operations: impl IntoIterator<Item = Value>) {
+/// Commits `operations` in one transaction. Returns the height of its block.
+fn submit(net: &Net<'_>, operations: impl IntoIterator<Item = Value>) -> u64 {
     write(net, "tx.json", json!({ "operations": Vec::from_iter(operations) }).to_string());
-    net.json(&words("tx submit --file tx.json"));
+    net.json(&words("tx submit --file tx.json"))["height"].as_u64().unwrap()
 }
 
 fn put(key: &str, value: &str) -> Value {
@@ -96,6 +97,7 @@ fn a_cursor_is_exact_and_serves_one_watch() {
     net.up();
     each_run_continues_within_a_block(&net);
     a_command_that_is_left_over_ends_first(&net);
+    what_fits_no_variable_takes_another_way(&net);
     wrong_cursors_are_refused(&net);
     pruning_overtakes_only_a_stopped_watch(&net);
 }
@@ -118,8 +120,6 @@ fn each_run_continues_within_a_block(net: &Net<'_>) {
         std::collections::BTreeSet::from_iter(events.iter().filter_map(|event| event["id"].as_str())).len(),
         4
     );
-    // A value that the command cannot get is not skipped.
-    says(&net.fail(&words("kv watch --prefix k/ --cursor k.cursor --once -- true"), 1), "fix", "--stdin");
     assert_eq!(next("kv watch --prefix k/ --cursor k.cursor --once --stdin -- true")["key"], "k/c");
 
     assert_eq!(
@@ -152,6 +152,41 @@ fn a_command_that_is_left_over_ends_first(net: &Net<'_>) {
     assert!(second.0.wait().unwrap().success());
     let order = read(net, "order");
     assert!(order.starts_with("append mail 0 hello\n") && order.ends_with("old\nnew\nnew\n"), "{order}");
+}
+
+fn what_fits_no_variable_takes_another_way(net: &Net<'_>) {
+    let script = r#"echo "${QUORATE_WATCH_KEY-unset} $QUORATE_WATCH_KEY_HEX ${QUORATE_WATCH_VALUE-unset}" > got
+        cat >> got"#;
+    let long = "x".repeat(140_000);
+    for (key, value, expected) in [
+        ("v/a", "plain", "v/a 762f61 plain\n".to_owned()),
+        ("v/\0", "plain", "unset 762f00 plain\n".to_owned()),
+        ("v/a", "a\0b", "v/a 762f61 unset\na\0b".to_owned()),
+        ("v/a", long.as_str(), format!("v/a 762f61 unset\n{long}")),
+    ] {
+        let height = submit(net, [put(key, value)]);
+        for cursor in ["", "--cursor v.cursor"] {
+            write(net, "got", "");
+            let line = format!("-q kv watch --prefix v/ --from {height} --once {cursor} -- sh -c");
+            let output = net.run(&[words(&line), vec![script]].concat());
+            let notes = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success() && read(net, "got") == expected, "{line}: {notes}");
+            assert_eq!(notes.contains("is not set"), expected.contains("unset"), "{notes}");
+        }
+    }
+    if cfg!(target_os = "linux") {
+        // The value fits into a variable. But a quarter of the stack must hold all of them, and is nearly full.
+        let value = &long[..127_000];
+        submit(net, [put("v/a", value)]);
+        let line = words("kv watch --prefix v/ --cursor v.cursor --once -- sh -c");
+        let watch = net.command(&[line, vec![script]].concat());
+        let mut crowded =
+            net.place.command_of(Path::new("sh"), &["-c", r#"ulimit -s 8192; exec "$@""#, "sh"]);
+        crowded.arg(watch.get_program()).args(watch.get_args()).current_dir(net.dir());
+        let output = crowded.envs((0..16).map(|number| (format!("PAD{number}"), value))).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert!(read(net, "got").starts_with("v/a 762f61 unset\n") && read(net, "got").ends_with(value));
+    }
 }
 
 fn wrong_cursors_are_refused(net: &Net<'_>) {

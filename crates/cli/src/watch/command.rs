@@ -23,9 +23,7 @@ const MAX_VARIABLE_BYTES: usize = 128 * 1024;
 /// The first and the longest pause before a command is repeated.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(30));
 /// Even if each variable fits, all variables and arguments together can exceed the kernel's limit.
-const TOO_LARGE: &str = "the combined size of the command's environment variables and arguments is too large";
-const STDIN_HELPS: &str =
-    "with --stdin, the command reads values of any size and content from its standard input";
+const TOO_LARGE: &str = "is too long beside the command's other variables and arguments";
 
 /// The command for one event.
 pub(super) struct Call<'a> {
@@ -47,54 +45,62 @@ pub(super) fn check(program: &str) -> Result {
 }
 
 impl Call<'_> {
-    /// Runs the command once, and notes a failure. Skips an event that cannot be passed to the command,
-    /// because a restarted watch would only fail on it again.
-    pub(super) async fn once(&self) -> Result {
-        let (program, event) = (&self.command[0], self.event);
-        let skip = |why: &str| {
-            let helps = !self.stdin && misfit(&event.key, &[]).is_none();
-            let advice = if helps { format!("; {STDIN_HELPS}") } else { String::new() };
-            self.output.note(format!("the command does not run for {}: {why}{advice}", self.subject()));
-        };
-        if let Some(why) = misfit(&event.key, self.value_in_variable()) {
-            skip(why);
-            return Ok(());
+    /// Runs the command once, and notes a failure. With a `turn`, repeats it until it succeeds, and each run
+    /// waits for any other that has the lock of that file.
+    ///
+    /// Any writer chooses keys and values, so none of them keeps the command from running. What does not fit
+    /// into its variable takes another way.
+    pub(super) async fn run(mut self, turn: Option<&Path>) -> Result {
+        let (command, mut pause) = (self.command, PAUSES.0);
+        if turn.is_none() {
+            check(&command[0])?;
         }
-        check(program)?;
-        match self.run(guarded(self.command, Rest::Stays)).await {
-            Ok(status) if status.success() => {}
-            Ok(status) => self.output.note(self.ended(status)),
-            Err(error) if error.kind() == ErrorKind::ArgumentListTooLong => skip(TOO_LARGE),
-            Err(error) => return Err(Failure::io(Path::new(program), &error)),
+        if let Some(why) = misfit(KEY, &self.event.key) {
+            self.warn(KEY, &format!("the name {why}; it is in {KEY}_HEX"));
         }
-        Ok(())
-    }
-
-    /// Repeats the command until it succeeds. Each run waits for any other that has the lock of `turn`.
-    pub(super) async fn until_success(&self, turn: &Path) -> Result {
-        let (program, mut pause) = (&self.command[0], PAUSES.0);
-        let refused = |why: &str| {
-            let what = format!("the command cannot run for {} in block {}", self.subject(), self.height);
-            Failure::input(what, why).fix(format!("the cursor stays before this event; {STDIN_HELPS}"))
-        };
-        if let Some(why) = misfit(&[], self.value_in_variable()) {
-            return Err(refused(why));
+        if let Some(why) = misfit(VALUE, &self.event.value).filter(|_| !self.stdin) {
+            self.use_stdin(why);
         }
         loop {
-            match self.run(guarded_in_turn(self.command, turn)).await {
+            let guard = match turn {
+                Some(turn) => guarded_in_turn(command, turn),
+                None => guarded(command, Rest::Stays),
+            };
+            let ended = self.attempt(guard).await;
+            match ended {
                 Ok(status) if status.success() => return Ok(()),
+                Ok(status) if turn.is_none() => {
+                    self.output.note(self.ended(status));
+                    return Ok(());
+                }
                 Ok(status) => {
-                    let pause = humantime::format_duration(pause);
-                    self.output.loud().note(format!("{}; trying again in {pause}", self.ended(status)));
+                    let length = humantime::format_duration(pause);
+                    self.output.loud().note(format!("{}; trying again in {length}", self.ended(status)));
+                    tokio::time::sleep(pause).await;
+                    pause = (pause * 2).min(PAUSES.1);
                 }
-                Err(error) if error.kind() == ErrorKind::ArgumentListTooLong => {
-                    return Err(refused(TOO_LARGE));
+                Err(error) if error.kind() == ErrorKind::ArgumentListTooLong && !self.stdin => {
+                    self.use_stdin(TOO_LARGE);
                 }
-                Err(error) => return Err(Failure::io(Path::new(program), &error)),
+                Err(error) => return Err(Failure::io(Path::new(&command[0]), &error)),
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSES.1);
         }
+    }
+
+    fn use_stdin(&mut self, why: &str) {
+        self.stdin = true;
+        self.warn(
+            VALUE,
+            &format!("the value {why}; it is on standard input, as every value is with --stdin"),
+        );
+    }
+
+    /// A command may take an unset variable for an empty one, so `--quiet` does not hide this.
+    fn warn(&self, variable: &str, why: &str) {
+        let (subject, height) = (self.subject(), self.height);
+        self.output
+            .loud()
+            .note(format!("warning: {variable} is not set for {subject} in block {height}: {why}"));
     }
 
     fn subject(&self) -> String {
@@ -105,11 +111,7 @@ impl Call<'_> {
         format!("{} ended with {status} for {}", self.command[0], self.subject())
     }
 
-    fn value_in_variable(&self) -> &[u8] {
-        if self.stdin { &[] } else { &self.event.value }
-    }
-
-    async fn run(&self, mut guard: tokio::process::Command) -> std::io::Result<ExitStatus> {
+    async fn attempt(&self, mut guard: tokio::process::Command) -> std::io::Result<ExitStatus> {
         let Event { kind, key, value, revision, index, .. } = self.event;
         let sealed =
             |field: &str| self.event.document["sealed"][field].as_str().unwrap_or_default().to_owned();
@@ -122,9 +124,9 @@ impl Call<'_> {
             .env("QUORATE_WATCH_HEIGHT", self.height.to_string())
             .env("QUORATE_WATCH_REV", revision.as_deref().unwrap_or_default())
             .env("QUORATE_WATCH_INDEX", index.map(|index| index.to_string()).unwrap_or_default());
-        match key.contains(&0) {
-            true => guard.env_remove(KEY),
-            false => guard.env(KEY, OsStr::from_bytes(key)),
+        match misfit(KEY, key) {
+            Some(_) => guard.env_remove(KEY),
+            None => guard.env(KEY, OsStr::from_bytes(key)),
         };
         if self.stdin {
             with_input(guard.env_remove(VALUE), value).await
@@ -134,14 +136,12 @@ impl Call<'_> {
     }
 }
 
-/// Returns why `key` and `value` cannot be passed in environment variables, or `None` if they can.
-fn misfit(key: &[u8], value: &[u8]) -> Option<&'static str> {
-    if key.contains(&0) {
-        Some("its key has a zero byte, which no environment variable can hold")
-    } else if value.contains(&0) {
-        Some("its value has a zero byte, which no environment variable can hold")
-    } else if VALUE.len() + value.len() + 2 > MAX_VARIABLE_BYTES {
-        Some("its value is too long for an environment variable")
+/// Says why the environment `variable` cannot hold `bytes`. `None` if it can.
+fn misfit(variable: &str, bytes: &[u8]) -> Option<&'static str> {
+    if bytes.contains(&0) {
+        Some("has a zero byte")
+    } else if variable.len() + bytes.len() + 2 > MAX_VARIABLE_BYTES {
+        Some("is too long for a variable")
     } else {
         None
     }
@@ -172,12 +172,12 @@ mod tests {
     #[cfg_attr(not(target_os = "linux"), ignore = "other systems limit only the sum of all variables")]
     fn a_variable_has_the_size_that_the_system_takes() {
         let longest = "x".repeat(MAX_VARIABLE_BYTES - VALUE.len() - 2);
-        assert_eq!(misfit(b"a", longest.as_bytes()), None);
+        assert_eq!(misfit(VALUE, longest.as_bytes()), None);
         let run = |value: &str| std::process::Command::new("true").env(VALUE, value).status();
         assert!(run(&longest).expect("it fits").success());
         let longer = format!("{longest}x");
-        assert!(misfit(b"a", longer.as_bytes()).is_some() && run(&longer).is_err());
-        assert!(misfit(b"a\0", b"").is_some() && misfit(b"a", b"\0").is_some());
+        assert!(misfit(VALUE, longer.as_bytes()).is_some() && run(&longer).is_err());
+        assert!(misfit(VALUE, b"a\0").is_some());
     }
 
     #[tokio::test]

@@ -134,8 +134,8 @@ impl<'a> Feed<'a> {
         let call = Call { output, command, stdin: *stdin, event, height, id: &id };
         match (&self.cursor, command.is_empty()) {
             (None, true) => {}
-            (None, false) => call.once().await?,
-            (Some(cursor), false) => call.until_success(&cursor.command_lock()).await?,
+            (None, false) => call.run(None).await?,
+            (Some(cursor), false) => call.run(Some(cursor.command_lock().as_path())).await?,
             // After a power cut, a file must not lack what the cursor has passed. A pipe cannot be synced.
             (Some(_), true) => drop(
                 std::io::stdout().as_fd().try_clone_to_owned().and_then(|own| File::from(own).sync_data()),

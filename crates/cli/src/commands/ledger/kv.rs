@@ -122,10 +122,10 @@ pub(crate) enum Kv {
                             config --consistency current    # names its block on stderr, here 41\n  quorate \
                             kv watch config --from-block 42\n\nTo pass every change on, despite failures and \
                             restarts:\n  quorate kv watch --prefix order/ --cursor orders.cursor --stdin -- \
-                            ./notify.sh\n\nQUORATE_WATCH_EVENT is put, delete or expire. A \
-                            value does not fit into an environment variable if it \
-                            contains a zero byte or has 128 KiB or more. To handle such values, pass --stdin: \
-                            the command then reads each value from its standard input.")]
+                            ./notify.sh\n\nQUORATE_WATCH_EVENT is put, delete or expire. A value that contains a \
+                            zero byte or has about 128 KiB or more does not fit into QUORATE_WATCH_VALUE. That \
+                            variable is then unset, and the value is on the command's standard input. With \
+                            --stdin, every value is there.")]
     Watch {
         /// Key
         #[arg(required_unless_present = "prefix", conflicts_with = "prefix")]
