@@ -54,6 +54,15 @@ impl Predecessor {
         Self::agreed(statuses(client).await.iter(), client.trust().members().quorums().weak())
     }
 
+    pub(crate) fn ledger(self) -> LedgerId {
+        self.ledger
+    }
+
+    /// The old ledger's last block.
+    pub(crate) fn end(self) -> u64 {
+        self.end
+    }
+
     /// The present ledger's first block.
     pub(crate) fn opening(self) -> u64 {
         self.opening

@@ -4,6 +4,7 @@ mod command;
 mod cursor;
 mod event;
 mod feed;
+mod gap;
 mod source;
 
 use crate::context::Context;
@@ -14,7 +15,7 @@ pub(crate) use event::{Event, Place};
 pub(crate) use feed::{EventId, Feed};
 use quorate_client::{Client, PublicKey, VerifiedBlock};
 use quorate_types::ErrorCode;
-pub(crate) use source::Outage;
+pub(crate) use source::{Outage, is_replaced};
 use std::path::PathBuf;
 
 #[derive(Clone, Debug, Args)]

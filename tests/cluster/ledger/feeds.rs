@@ -11,6 +11,10 @@ use support::harness::{Net, Place, until, words};
 use support::process::Process;
 
 const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
+/// Cursors in the format of version 0.3.0: after a write, after an expiry, and before a block.
+const RELEASED_CURSORS: &str = r#"{"schema":"quorate.cursor.v1","ledger":"LEDGER","watch":"kv watch --prefix k/","block":BLOCK,"delivered":1}
+{"schema":"quorate.cursor.v1","ledger":"LEDGER","watch":"kv watch --prefix k/","block":BLOCK,"delivered":0,"expired":"6b2f61"}
+{"schema":"quorate.cursor.v1","ledger":"LEDGER","watch":"topic watch -log","block":BLOCK,"delivered":0}"#;
 
 fn read(net: &Net<'_>, name: &str) -> String {
     std::fs::read_to_string(net.dir().join(name)).unwrap_or_default()
@@ -39,6 +43,10 @@ fn start(net: &Net<'_>, line: &str, script: &str) -> Process {
 
 fn block_of(net: &Net<'_>, cursor: &str) -> Option<u64> {
     serde_json::from_str::<Value>(&read(net, cursor)).ok()?["block"].as_u64()
+}
+
+fn ledger_of(net: &Net<'_>, cursor: &str) -> String {
+    serde_json::from_str::<Value>(&read(net, cursor)).unwrap()["ledger"].as_str().unwrap().to_owned()
 }
 
 fn says(error: &Value, field: &str, text: &str) {
@@ -122,6 +130,18 @@ fn each_run_continues_within_a_block(net: &Net<'_>) {
     );
     assert_eq!(next("kv watch --prefix k/ --cursor k.cursor --once --stdin -- true")["key"], "k/c");
 
+    let ledger = ledger_of(net, "k.cursor");
+    for (sample, (at, field, expected)) in
+        RELEASED_CURSORS.lines().zip([(0, "key", "k/a"), (2, "key", "k/b"), (0, "entry", "x")])
+    {
+        let height = events[at]["height"].to_string();
+        write(net, "released", sample.replace("LEDGER", &ledger).replace("BLOCK", &height));
+        let watch = if field == "key" { "kv watch --prefix k/" } else { "topic watch" };
+        let topic = if field == "key" { "" } else { "-- -log" };
+        let event = net.json(&words(&format!("{watch} --cursor released --once {topic}")));
+        assert_eq!((&event["height"], &event[field]), (&events[at]["height"], &json!(expected)), "{sample}");
+    }
+
     assert_eq!(
         ["x", "y"].map(Value::from),
         [(); 2].map(|()| next("topic watch --cursor log --from 1 --once -- -log")["entry"].clone())
@@ -191,7 +211,7 @@ fn what_fits_no_variable_takes_another_way(net: &Net<'_>) {
 
 fn wrong_cursors_are_refused(net: &Net<'_>) {
     let good = read(net, "k.cursor");
-    let ledger = serde_json::from_str::<Value>(&good).unwrap()["ledger"].as_str().unwrap().to_owned();
+    let ledger = ledger_of(net, "k.cursor");
     for (content, exit, what) in [
         (good.replace("k/", "k"), 1, "another watch"),
         (good.replace(&ledger, &"0".repeat(64)), 8, "another ledger"),
@@ -224,5 +244,50 @@ fn pruning_overtakes_only_a_stopped_watch(net: &Net<'_>) {
     net.json(&words("kv put quiet now"));
     assert_eq!(net.json(&words(line))["value"], "now");
     write(net, "quiet", stopped);
-    says(&net.fail(&words(line), 3), "what", &format!("is at block {first}, which the replicas have pruned"));
+    let error = net.fail(&words(line), 3);
+    says(&error, "what", &format!("is at block {first}, which the replicas have pruned"));
+    says(&error, "fix", &format!("--from-block {}", error["first_kept"]));
+}
+
+#[test]
+fn the_advice_after_a_reopening_loses_no_event() {
+    let place = Place::new();
+    let net = place.testnet(&[&ALONE[..], &["--private"]].concat());
+    let append = |entry: &str| {
+        until("the ledger commits", || net.run(&["kv", "put", "probe", "1"]).status.success());
+        net.json(&["topic", "append", "log", entry]);
+    };
+    let reopen = || {
+        let report = net.json(&words("testnet reopen --yes --allow-crash-only --wait 60s"));
+        format!("--from-block {}", report["opening_height"])
+    };
+    let next =
+        |options: &str| net.json(&words(&format!("topic watch log --once {options}")))["entry"].clone();
+    append("first");
+    append("missed");
+    assert_eq!(next("--cursor old --from 1"), "first");
+    let (stopped, old) = (read(&net, "old"), format!("--genesis {} -e", ledger_of(&net, "old")));
+    let mut running = start(&net, "kv watch quiet --cursor running", "true");
+    until("the watch stores its start", || block_of(&net, "running").is_some());
+
+    let start_at = reopen();
+    append("second");
+    until("the watch ends", || running.0.try_wait().unwrap().is_some());
+    assert_eq!(running.0.wait().unwrap().code(), Some(8), "{}", read(&net, "notes"));
+    assert!(read(&net, "notes").contains("was reopened"), "{}", read(&net, "notes"));
+    let error = net.fail(&words("topic watch log --cursor old"), 8);
+    says(&error, "fix", &format!("first deliver the blocks {} to", block_of(&net, "old").unwrap()));
+    says(&error, "fix", &old);
+    says(&error, "fix", &start_at);
+    says(&net.fail(&words("topic watch log --cursor early --from 1"), 3), "fix", &start_at);
+    assert_eq!(next(&format!("--cursor new {start_at}")), "second");
+
+    let start_at = reopen();
+    append("third");
+    let error = net.fail(&words("topic watch log --cursor old"), 8);
+    says(&error, "fix", "each ledger in between");
+    says(&error, "fix", &old);
+    says(&error, "fix", &start_at);
+    assert_eq!(next(&format!("--cursor newest {start_at}")), "third");
+    assert_eq!(read(&net, "old"), stopped);
 }

@@ -1,7 +1,6 @@
 //! The file in which a watch keeps its position, for `--cursor`.
 
 use super::event::Place;
-use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::guarded::open_lock;
 use crate::safe_files;
@@ -10,7 +9,6 @@ use quorate_types::{ErrorCode, LedgerId};
 use serde::{Deserialize, Serialize};
 use std::fs::{File, TryLockError};
 use std::io::{ErrorKind, Read};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -103,8 +101,8 @@ impl Cursor {
         beside(&self.path, ".command.lock")
     }
 
-    /// The stored position. `None` if the file does not exist yet.
-    pub(super) fn read(&self) -> Result<Option<Position>> {
+    /// The stored position, and the id of its ledger. `None` if the file does not exist yet.
+    pub(super) fn read(&self) -> Result<Option<(Position, String)>> {
         let mut bytes = Vec::new();
         match File::open(&self.path).and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes)) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -115,18 +113,12 @@ impl Cursor {
             Failure::input(format!("{name} is damaged, or is no cursor"), why)
                 .fix("check the name; or remove the file, and say where to go on: --from-block HEIGHT")
         })?;
-        let own_file = "give this watch a file of its own";
-        if stored.ledger != self.ledger {
-            return Err(Failure::new(ErrorCode::WrongLedger)
-                .what(format!("{name} is the cursor of another ledger"))
-                .why(format!("it belongs to {}, but this ledger is {}", stored.ledger, self.ledger))
-                .fix(format!("name that ledger with --genesis, or {own_file}")));
-        }
         if stored.watch != self.watch {
             let why = format!("it belongs to `{}`, but this is `{}`", stored.watch, self.watch);
-            return Err(Failure::input(format!("{name} is the cursor of another watch"), why).fix(own_file));
+            return Err(Failure::input(format!("{name} is the cursor of another watch"), why)
+                .fix("give this watch a file of its own, and say where it begins: --from-block HEIGHT"));
         }
-        Ok(Some(position))
+        Ok(Some((position, stored.ledger)))
     }
 
     pub(super) fn store(&self, position: &Position) -> Result {
@@ -140,18 +132,6 @@ impl Cursor {
         let text = serde_json::to_string(&stored).map_err(std::io::Error::other);
         text.and_then(|text| safe_files::replace(&self.path, (text + "\n").as_bytes(), safe_files::PUBLIC))
             .map_err(|error| Failure::io(&self.name, &error))
-    }
-
-    /// Explains the `failure` of a watch whose next block is pruned.
-    pub(super) fn overtaken(&self, failure: Failure, height: u64) -> Failure {
-        let name = shell_word(self.name.as_os_str().as_bytes());
-        failure
-            .what(format!("the cursor {name} is at block {height}, which the replicas have pruned"))
-            .only_fix("ask a replica that keeps all blocks: --endpoint URL")
-            .fix(format!(
-                "or do without the events in between: read the present state, remove {name}, and watch from the \
-                 next block: --from-block HEIGHT"
-            ))
     }
 }
 

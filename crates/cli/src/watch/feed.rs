@@ -4,13 +4,13 @@ use super::Watch;
 use super::command::{self, Call};
 use super::cursor::{Cursor, Position};
 use super::event::{Event, Place};
-use super::source::{after_outages, next_height};
-use crate::archive::or_way;
+use super::gap::Gap;
+use super::source::{Stop, after_outages, next_height};
+use crate::archive::with_way;
 use crate::context::Context;
 use crate::failure::Result;
 use crate::schema::extend;
 use quorate_client::{Client, ClientError};
-use quorate_types::ErrorCode;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use std::fs::File;
@@ -56,7 +56,15 @@ impl<'a> Feed<'a> {
         let (mut cursor, mut resumed) = (None, None);
         if let Some(path) = &watch.cursor {
             watch.command.first().map_or(Ok(()), |program| command::check(program))?;
-            resumed = cursor.insert(Cursor::take(path, client.trust().ledger(), &subject).await?).read()?;
+            let ledger = client.trust().ledger();
+            let stored = cursor.insert(Cursor::take(path, ledger, &subject).await?).read()?;
+            if let Some((position, old)) = stored {
+                if old != ledger.to_string() {
+                    let gap = Gap { position: &position, cursor: Some(path.as_path()) };
+                    return Err(gap.foreign(client, path, &old).await);
+                }
+                resumed = Some(position);
+            }
         }
         let has_chosen_start = resumed.is_some() || watch.from.is_some();
         let position = match (resumed, watch.from) {
@@ -88,7 +96,7 @@ impl<'a> Feed<'a> {
 
     /// Waits for the result of `next`, through any outage.
     pub(crate) async fn wait<T>(&mut self, next: impl AsyncFnMut() -> Result<T, ClientError>) -> Result<T> {
-        let mut next = std::pin::pin!(after_outages(self.context, next));
+        let mut next = std::pin::pin!(after_outages(self.context.output, self.client, next));
         let found = loop {
             tokio::select! {
                 biased;
@@ -96,11 +104,21 @@ impl<'a> Feed<'a> {
                 found = &mut next => break found,
             }
         };
-        let found = found.map_err(|failure| match &self.cursor {
-            Some(cursor) if failure.code == ErrorCode::Pruned => cursor.overtaken(failure, self.height()),
-            _ => failure,
-        });
-        or_way(self.client, found).await
+        let stop = match found {
+            Ok(found) => return Ok(found),
+            Err(stop) => stop,
+        };
+        // The advice names the position, so the cursor must have the same.
+        if self.is_ahead() {
+            self.store()?;
+        }
+        let gap = Gap { position: &self.position, cursor: self.watch.cursor.as_deref() };
+        let failure = match stop {
+            Stop::Replaced(statuses) => gap.replaced(self.client, &statuses),
+            Stop::Failed(error) if error.is_pruned() => gap.pruned(error),
+            Stop::Failed(error) => error.into(),
+        };
+        Err(with_way(self.client, failure).await)
     }
 
     /// Delivers those `events` of block `height` that are still due. Returns whether the watch goes on.

@@ -1,9 +1,8 @@
-//! Asks the gateways where a watch begins, and outlasts their outages.
+//! Asks the gateways where a watch begins, outlasts their outages, and notices if they change the ledger.
 
-use crate::context::Context;
-use crate::failure::{Failure, Result, tls_fix};
+use crate::failure::{Result, tls_fix};
 use crate::output::Output;
-use quorate_client::{Client, ClientError, Freshness, StateKey};
+use quorate_client::{Client, ClientError, Freshness, StateKey, v1};
 use std::time::{Duration, Instant};
 
 /// How long a watch waits for a quorum to say which block is the newest.
@@ -53,25 +52,47 @@ impl Outage {
     }
 }
 
+/// Whether more gateways than can lie say that they serve another ledger.
+pub(crate) async fn is_replaced(client: &Client) -> bool {
+    replacement(client).await.is_some()
+}
+
+/// What the gateways of another ledger report, if they are more than can lie.
+async fn replacement(client: &Client) -> Option<Vec<v1::Status>> {
+    let statuses = client.status().await;
+    let trust = client.trust();
+    let needed = trust.members().quorums().weak().min(statuses.len()).max(1);
+    let answers = statuses.into_iter().filter_map(|(_, status)| status.ok());
+    let others = Vec::from_iter(answers.filter(|status| status.ledger_id != trust.ledger().0));
+    (others.len() >= needed).then_some(others)
+}
+
+/// Why waiting does not help a watch.
+pub(super) enum Stop {
+    /// The gateways report these statuses of another ledger.
+    Replaced(Vec<v1::Status>),
+    Failed(ClientError),
+}
+
 /// Calls `next` and returns its result, retrying every second while no gateway is reachable.
 /// Nothing is lost: after the outage, the client's stream resumes where it stopped.
 pub(super) async fn after_outages<T>(
-    context: &Context,
+    output: Output,
+    client: &Client,
     mut next: impl AsyncFnMut() -> Result<T, ClientError>,
-) -> Result<T> {
+) -> Result<T, Stop> {
     let mut outage = Outage::default();
     loop {
-        match next().await {
-            Err(ClientError::Unreachable(why)) => {
-                outage.note(context.output, &why);
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            Err(error) if error.is_pruned() => {
-                return Err(Failure::from(error)
-                    .fix("read the present state, and watch from the block after it: --from-block HEIGHT")
-                    .fix("or ask a replica that keeps all blocks: --endpoint URL"));
-            }
-            done => return Ok(done?),
+        let error = match next().await {
+            Ok(found) => return Ok(found),
+            Err(error) => error,
+        };
+        // Another ledger can cause any error: it lacks the block, refuses the token, or has other signers.
+        if let Some(statuses) = replacement(client).await {
+            return Err(Stop::Replaced(statuses));
         }
+        let ClientError::Unreachable(why) = error else { return Err(Stop::Failed(error)) };
+        outage.note(output, &why);
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }

@@ -4,7 +4,7 @@ use super::authors::Authors;
 use super::open::{Item, Opening};
 use crate::failure::{Failure, Result};
 use crate::output::Output;
-use crate::watch::Feed;
+use crate::watch::{self, Feed};
 use quorate_client::sealed::{Publication, Reader, SealError};
 use quorate_client::{Client, ClientError, ErrorCode, Freshness, PublicKey};
 use quorate_types::{KeyRecord, StateKey};
@@ -62,7 +62,10 @@ impl<'a> Checks<'a> {
             self.need_published_key(feed, height).await?;
         }
         let authors = &mut self.authors;
-        feed.wait(async || unless_denied(authors.prove(client, Some(height), &mut items).await)).await?;
+        feed.wait(async || {
+            unless_denied(client, authors.prove(client, Some(height), &mut items).await).await
+        })
+        .await?;
         Ok(())
     }
 
@@ -73,7 +76,8 @@ impl<'a> Checks<'a> {
             self.warn("the watch has no --key, so it cannot check its client's published reader key");
             return Ok(());
         };
-        let Some(found) = feed.wait(async || unless_denied(published(client, own, height).await)).await?
+        let Some(found) =
+            feed.wait(async || unless_denied(client, published(client, own, height).await).await).await?
         else {
             self.passes_to = u64::MAX;
             self.warn(
@@ -124,11 +128,11 @@ impl<'a> Checks<'a> {
     }
 }
 
-/// Makes [`Feed::wait`] ask again after any failure but a denial, which gives `None`.
-fn unless_denied<T>(found: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+/// Makes [`Feed::wait`] ask again after any failure but a denial by the watch's own ledger, which gives `None`.
+async fn unless_denied<T>(client: &Client, found: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match found {
         Ok(found) => Ok(Some(found)),
-        Err(ClientError::MayNotRead(_)) => Ok(None),
+        Err(ClientError::MayNotRead(_)) if !watch::is_replaced(client).await => Ok(None),
         Err(error) => Err(ClientError::Unreachable(error.to_string())),
     }
 }

@@ -1,6 +1,7 @@
 //! Says why a copy cannot be used, and what to do about it.
 
 use crate::failure::Failure;
+use crate::watch::is_replaced;
 use quorate_client::{Client, ClientError};
 use quorate_ledger::LedgerError;
 use quorate_sql::{Error, Location};
@@ -69,15 +70,6 @@ pub(super) fn may_pass(error: &ClientError) -> bool {
             error,
             ClientError::Unreachable(_) | ClientError::BadAnswer { .. } | ClientError::NotFound(_)
         )
-}
-
-/// Whether more gateways than can lie say that they serve another ledger.
-pub(super) async fn is_replaced(client: &Client) -> bool {
-    let (trust, statuses) = (client.trust(), client.status().await);
-    let others = statuses
-        .iter()
-        .filter(|(_, status)| status.as_ref().is_ok_and(|it| it.ledger_id != trust.ledger().0));
-    others.count() >= trust.members().quorums().weak().min(statuses.len()).max(1)
 }
 
 pub(super) fn failure(location: &Location, error: Error) -> Failure {

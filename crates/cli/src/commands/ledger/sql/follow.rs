@@ -1,7 +1,7 @@
 //! `quorate sql follow`: keeps a copy current, through outages of the ledger and of the database.
 
 use super::Db;
-use super::failures::{Stop, is_replaced, may_pass};
+use super::failures::{Stop, may_pass};
 use super::health::Health;
 use super::start::{RETRY_PAUSE, Source};
 use crate::context::Context;
@@ -9,7 +9,7 @@ use crate::failure::{Failure, Result};
 use crate::progress::Steps;
 use crate::runtime;
 use crate::schema::Document;
-use crate::watch::Outage;
+use crate::watch::{Outage, is_replaced};
 use clap::Args;
 use quorate_api::server::{self, Limits};
 use quorate_client::Client;
