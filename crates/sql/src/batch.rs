@@ -4,7 +4,7 @@ use crate::cell::{Cell, Row};
 use crate::db::Database;
 use crate::error::Result;
 use crate::follower::Included;
-use crate::layout::{BLOCKS, ENTRIES, HISTORY, LEAVES, NAMES, TRANSACTIONS, Table};
+use crate::layout::{BLOCKS, ENTRIES, HISTORY, LEAVES, Layout, NAMES, TRANSACTIONS, Table};
 use crate::rows::{self, EXPIRES, Entry, Record, UNTIL};
 use quorate_crypto::public_key_to_text;
 use quorate_crypto::sparse::key_hash;
@@ -42,6 +42,7 @@ type Leaf = (Vec<u8>, Arc<[u8]>);
 
 #[derive(Default)]
 pub(crate) struct Batch {
+    layout: Layout,
     history: Numbered,
     entries: Numbered,
     transactions: Numbered,
@@ -60,14 +61,14 @@ pub(crate) struct Batch {
 
 impl Batch {
     /// Continues the rows in `db`.
-    pub(crate) fn after(db: &mut (dyn Database + 'static)) -> Result<Self> {
+    pub(crate) fn after(db: &mut (dyn Database + 'static), layout: Layout) -> Result<Self> {
         let mut numbered = |table: &Table| {
             db.number(&format!("max(seq) from {}", table.name))
                 .map(|written| Numbered { written, rows: Vec::new() })
         };
         let (history, entries, transactions) =
             (numbered(&HISTORY)?, numbered(&ENTRIES)?, numbered(&TRANSACTIONS)?);
-        Ok(Self { history, entries, transactions, ..Self::default() })
+        Ok(Self { layout, history, entries, transactions, ..Self::default() })
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -89,7 +90,7 @@ impl Batch {
         self.blocks.push(row);
         for (pos, included) in (0..).zip(transactions) {
             let place = (header.height.get(), pos);
-            self.bytes += self.transactions.push(|seq| rows::transaction(seq, place, included));
+            self.bytes += self.transactions.push(|seq| rows::transaction(seq, place, included, self.layout));
             Entry::all_in(included).iter().for_each(|entry| self.entry(entry, Some(place)));
         }
     }
@@ -153,7 +154,8 @@ impl Batch {
     }
 
     /// A new row would let a few bytes of a client repeat a large value without end. Past states need
-    /// none either: only a key that still holds can get a new lifetime.
+    /// none either: only a key that still holds can get a new lifetime. The transaction's row says who
+    /// has given it.
     fn set_lifetime(&mut self, hash: Digest, expires: Cell) {
         match self.current.get(&hash) {
             Some(Some(at)) => self.history.rows[*at][EXPIRES] = expires,

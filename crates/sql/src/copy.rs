@@ -3,7 +3,7 @@
 use crate::cell::{Cell, Row};
 use crate::db::{Access, Database, Location, Scan};
 use crate::error::{Error, Result, wrong};
-use crate::layout::{self, BLOCKS, HEAD, LEAVES};
+use crate::layout::{self, BLOCKS, HEAD, LEAVES, Layout};
 use crate::rows;
 use quorate_ledger::genesis_header;
 use quorate_ledger::tree::{Tree, TreeBuilder};
@@ -32,9 +32,15 @@ pub struct Head {
     /// When a follower last knew the copy to be current, by its own clock.
     pub confirmed_ms: Option<u64>,
     pub(crate) handovers: Vec<Handover>,
+    pub(crate) layout: Layout,
 }
 
 impl Head {
+    /// Whether the view `activity` shows who has given a key its lifetime.
+    pub fn shows_lifetimes(&self) -> bool {
+        self.layout != Layout::First
+    }
+
     pub(crate) fn first_row(header: &Header, handovers: &[Handover]) -> Row {
         let (height, ledger) = (Cell::from(header.height.get()), Cell::Text(header.ledger.to_string()));
         let handovers = Cell::Bytes(quorate_codec::encode(&handovers.to_vec()));
@@ -56,6 +62,7 @@ impl Head {
             base: Seq::new(row[4].unsigned()?),
             confirmed_ms: row[5].unsigned(),
             handovers: quorate_codec::decode(row[6].bytes()?).ok()?,
+            layout: Layout::of(row[0].int()?)?,
         })
     }
 
@@ -125,7 +132,7 @@ impl LedgerCopy {
         let found = self.db.rows("select layout, ledger from head limit 2", &[])?;
         let [row] = &found[..] else { return Err(wrong(HEAD.name, "it must have one row")) };
         let (layout, ledger) = row[0].int().zip(row[1].text()).ok_or_else(foreign)?;
-        if layout != layout::VERSION {
+        if Layout::of(layout).is_none() {
             return Err(Error::Layout(layout));
         }
         if self.ledger.is_some_and(|wanted| ledger != wanted.to_string()) {

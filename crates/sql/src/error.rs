@@ -38,7 +38,7 @@ pub enum Error {
     #[error("its table head names the ledger {0}")]
     OtherLedger(String),
     /// The copy has this layout, which the program does not know.
-    #[error("its table head names layout {0}, and this program knows layout {known}", known = crate::layout::VERSION)]
+    #[error("its table head names layout {0}, and this program knows layouts 1 to {known}", known = crate::layout::VERSION)]
     Layout(i64),
     /// Another follower has written to the copy.
     #[error("another follower has written to the copy")]

@@ -65,7 +65,7 @@ impl Follower {
         let header = copy.last_header(&head, &head.extend(trust)?)?;
         let (scratch, empty) = Scratch::new();
         let tree = copy.tree(&empty, &header, progress)?;
-        let batch = Batch::after(&mut *copy.db)?;
+        let batch = Batch::after(&mut *copy.db, head.layout)?;
         copy.db.run("commit")?;
         Self::at(copy, trust.genesis(), (scratch, tree), header, batch)
     }

@@ -1,9 +1,24 @@
-//! The tables and views of a copy. There are no migrations: another layout needs a new copy.
+//! The tables and views of a copy. There are no migrations: a copy keeps the layout with which it has begun.
 
 use Kind::{Bytes, Int, Text};
 
-/// Raise this whenever a definition changes, or the rows that a block gives.
-pub(crate) const VERSION: i64 = 1;
+/// Add one whenever a definition changes, or the rows that a block gives.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Layout {
+    First = 1,
+    /// The `request` of a transaction of `kv` has the lifetimes that it has given.
+    #[default]
+    WithLifetimes = 2,
+}
+
+impl Layout {
+    pub(crate) fn of(number: i64) -> Option<Self> {
+        [Self::First, Self::WithLifetimes].into_iter().find(|layout| *layout as i64 == number)
+    }
+}
+
+/// The layout of a new copy.
+pub(crate) const VERSION: i64 = Layout::WithLifetimes as i64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {

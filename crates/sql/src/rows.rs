@@ -2,9 +2,10 @@
 
 use crate::cell::{self, Cell, Row, as_text};
 use crate::follower::Included;
+use crate::layout::Layout;
 use quorate_crypto::public_key_to_text;
 use quorate_ledger::tree::Tree;
-use quorate_types::effects::Effect;
+use quorate_types::effects::{Effect, EffectKind};
 use quorate_types::operation::StoredValue;
 use quorate_types::state::user_key;
 use quorate_types::{
@@ -109,7 +110,27 @@ impl Entry {
     }
 }
 
-pub(crate) fn transaction(seq: u64, (height, pos): (u64, u64), (id, signed, result): &Included) -> Row {
+/// The lifetimes that a transaction of `kv` has given, as JSON, such as `{"expire":{"a":1000}}`.
+fn lifetimes(transaction: &Transaction, result: &TransactionResult) -> Option<String> {
+    let mut fields = BTreeMap::<&str, BTreeMap<String, u64>>::new();
+    for effect in transaction.effects(result).iter().filter(|effect| effect.stands) {
+        if let EffectKind::GivenExpiry(lasts_ms) = effect.kind {
+            let (field, key) = match as_text(&effect.name) {
+                Some(key) => ("expire", key.to_owned()),
+                None => ("expire_hex", hex::encode(&effect.name)),
+            };
+            fields.entry(field).or_default().insert(key, lasts_ms);
+        }
+    }
+    (!fields.is_empty()).then(|| serde_json::to_string(&fields).expect("all names are text"))
+}
+
+pub(crate) fn transaction(
+    seq: u64,
+    (height, pos): (u64, u64),
+    (id, signed, result): &Included,
+    layout: Layout,
+) -> Row {
     let transaction = &signed.transaction;
     let (outcome, code, output) = match result {
         TransactionResult::Committed { output } => ("committed", None, Some(output)),
@@ -132,8 +153,12 @@ pub(crate) fn transaction(seq: u64, (height, pos): (u64, u64), (id, signed, resu
     ];
     row.extend(cell::name(transaction.app.as_bytes()));
     let is_built_in = [operation::APP, coord::APP, governance::APP].contains(&transaction.app.as_str());
-    for bytes in [Some(&transaction.payload), output] {
-        let text = bytes.filter(|_| !is_built_in).and_then(|bytes| as_text(bytes));
+    let given = if layout == Layout::First { None } else { lifetimes(transaction, result) };
+    let texts = match is_built_in {
+        true => [given.as_deref(), None],
+        false => [as_text(&transaction.payload), output.and_then(|output| as_text(output))],
+    };
+    for text in texts {
         let [text, _, is_json] = cell::value(text.map(str::as_bytes));
         row.extend([text, is_json]);
     }

@@ -7,7 +7,7 @@ use crate::copy::{Head, verify};
 use crate::db::{Database, Scan};
 use crate::error::{Result, wrong};
 use crate::follower::Block;
-use crate::layout::{BLOCKS, ENTRIES, TRANSACTIONS, Table};
+use crate::layout::{BLOCKS, ENTRIES, Layout, TRANSACTIONS, Table};
 use crate::receipt::trees;
 use crate::rows::{self, Entry};
 use quorate_crypto::header_hash;
@@ -18,6 +18,7 @@ use quorate_types::{BlockCertificate, Header, Seq};
 /// Walks from the base to the last block. Only [`Chain::finish`] proves the blocks that it has returned.
 pub(super) struct Chain<'a> {
     trust: &'a TrustRoot,
+    layout: Layout,
     blocks: Scan,
     transactions: Scan,
     entries: Scan,
@@ -31,6 +32,7 @@ impl<'a> Chain<'a> {
     pub(super) fn begin(db: &mut dyn Database, head: &Head, trust: &'a TrustRoot) -> Result<Self> {
         let mut chain = Self {
             trust,
+            layout: head.layout,
             blocks: Scan::of(&BLOCKS),
             transactions: Scan::of(&TRANSACTIONS),
             entries: Scan::of(&ENTRIES),
@@ -89,7 +91,7 @@ impl<'a> Chain<'a> {
             same(
                 &TRANSACTIONS,
                 Some(&row),
-                Some(&rows::transaction(self.transaction_count, (height, pos), &included)),
+                Some(&rows::transaction(self.transaction_count, (height, pos), &included, self.layout)),
             )?;
             transactions.push(included);
         }
