@@ -77,6 +77,11 @@ pub enum Error {
     /// The database does not accept the user's SQL.
     #[error("{0}")]
     Query(String),
+    /// A query for a past moment reads the view `state` that is stored in the copy.
+    #[error(
+        "it reads state through another view, a function or the name of its schema, and so in the present"
+    )]
+    Present,
     /// The user's SQL is not one statement that only reads.
     #[error("it is not one statement that only reads")]
     NotAQuery,

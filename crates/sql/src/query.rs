@@ -25,6 +25,27 @@ pub struct Page<'a> {
     pub columns: &'a [String],
     /// The rows. There may be none.
     pub rows: &'a [Vec<Cell>],
+    /// Why the query may not mean what its author thinks. Only those of the first page count.
+    pub warnings: &'a [String],
+}
+
+/// Which of the two views `state` a query for a past moment reads, by the database's own account.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StatesRead {
+    /// The temporary view, which only the query itself can name.
+    pub(crate) past: bool,
+    /// The stored view, to which the user's views lead.
+    pub(crate) present: bool,
+}
+
+impl StatesRead {
+    /// Refuses a query that reads the present, and returns a warning for one that reads neither view.
+    pub(crate) fn judge(self) -> Result<Option<String>> {
+        if self.present {
+            return Err(Error::Present);
+        }
+        Ok((!self.past).then(|| "--at changes only the view state, which the query does not read".to_owned()))
+    }
 }
 
 impl LedgerCopy {
@@ -32,7 +53,8 @@ impl LedgerCopy {
     /// and the block that `state` shows.
     ///
     /// # Errors
-    /// If the database fails or refuses the query, or if the copy does not reach `at`.
+    /// If the database fails or refuses the query, if the copy does not reach `at`, or if the query would
+    /// show the present all the same.
     pub fn query(
         mut self,
         query: &str,

@@ -54,7 +54,11 @@ impl Both<'_> {
             let print = |mut command: std::process::Command| {
                 let output = command.current_dir(self.net.dir()).output().unwrap();
                 assert!(output.status.code() != Some(2), "{line}: {output:?}");
-                (output.status.code(), steady(&String::from_utf8_lossy(&output.stdout)))
+                // The last release prints no `base` with the answer to a query.
+                let is_new = |field: &str| line.contains("sql query") && field.starts_with("  \"base\": ");
+                let text = String::from_utf8_lossy(&output.stdout);
+                let known: String = text.split_inclusive('\n').filter(|field| !is_new(field)).collect();
+                (output.status.code(), steady(&known))
             };
             let both =
                 || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&arguments)];

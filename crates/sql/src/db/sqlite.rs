@@ -1,10 +1,13 @@
 //! A copy in a file of SQLite.
 
+mod math;
+mod times;
+
 use super::{Access, Database, PAGE_BYTES, PAGE_ROWS};
 use crate::cell::{Cell, Row};
 use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, RELATIONS, Table, definitions};
-use crate::query::Page;
+use crate::query::{Page, StatesRead};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::keys::owner_only;
 use quorate_types::text_file::beside;
@@ -18,6 +21,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const DIALECT: Dialect = Dialect {
@@ -126,6 +130,7 @@ impl Sqlite {
                 | OpenFlags::SQLITE_OPEN_NO_MUTEX
                 | OpenFlags::SQLITE_OPEN_READ_WRITE;
             let connection = Connection::open_with_flags(uri, flags)?;
+            math::register(&connection)?;
             connection.busy_timeout(Duration::from_secs(10))?;
             connection.execute_batch(
                 "pragma cache_size = -24000; pragma trusted_schema = off; select 1 from sqlite_schema",
@@ -265,17 +270,31 @@ impl Database for Sqlite {
     }
 
     fn ask(&mut self, query: &str, state: Option<String>, page: &mut dyn FnMut(Page<'_>)) -> Result {
-        if let Some(state) = state {
-            self.run(&format!("create temp view state as {state}"))?;
+        if let Some(state) = &state {
+            // The inner view has a name by which the authorizer tells it from the stored one.
+            self.run(&format!(
+                "create temp view state_at_moment as {state};
+                 create temp view state as select * from state_at_moment"
+            ))?;
         }
         // The file is open for reading only. What remains is to keep the query from other files, and from
         // pragmas, which act while they are parsed.
         self.connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
         // A misspelt column in double quotes would otherwise count as text.
         self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DML, false)?;
-        self.connection.authorizer(Some(|context: AuthContext<'_>| match context.action {
+        let read = Arc::new(Mutex::new(StatesRead::default()));
+        let noted = Arc::clone(&read);
+        self.connection.authorizer(Some(move |context: AuthContext<'_>| match context.action {
             AuthAction::Pragma { pragma_name, .. } if !DESCRIBING.contains(&&*pragma_name.to_lowercase()) => {
                 Authorization::Deny
+            }
+            // SQLite reports what a view reads even if the query uses none of the view's columns.
+            AuthAction::Read { table_name, .. } => {
+                let is_by = |view: &str| context.accessor.is_some_and(|name| name.eq_ignore_ascii_case(view));
+                let mut noted = noted.lock().expect("no holder panics");
+                noted.past |= is_by("state_at_moment");
+                noted.present |= is_by("state") && table_name == "head";
+                Authorization::Allow
             }
             _ => Authorization::Allow,
         }))?;
@@ -293,6 +312,9 @@ impl Database for Sqlite {
         if statement.column_count() == 0 || !statement.readonly() {
             return Err(Error::NotAQuery);
         }
+        let read = *read.lock().expect("no holder panics");
+        let unread = if state.is_some() { read.judge()? } else { None };
+        let warnings: &[String] = &Vec::from_iter(unread.into_iter().chain(times::warning(query)?));
         let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
         let mut found = statement.query([]).map_err(refused)?;
         let (mut rows, mut bytes) = (Vec::new(), 0);
@@ -300,11 +322,11 @@ impl Database for Sqlite {
             bytes += Cell::size_of(&row);
             rows.push(row);
             if rows.len() == PAGE_ROWS || bytes >= PAGE_BYTES {
-                page(Page { columns: &columns, rows: &std::mem::take(&mut rows) });
+                page(Page { columns: &columns, rows: &std::mem::take(&mut rows), warnings });
                 bytes = 0;
             }
         }
-        page(Page { columns: &columns, rows: &rows });
+        page(Page { columns: &columns, rows: &rows, warnings });
         Ok(())
     }
 }

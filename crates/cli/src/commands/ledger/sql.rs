@@ -1,7 +1,6 @@
 //! `quorate sql`: asks SQL of a verified copy of the ledger.
 
 mod check;
-mod doubts;
 mod failures;
 mod follow;
 mod health;
@@ -31,10 +30,10 @@ pub(crate) enum Sql {
         quorate sql query --at friday -o csv 'select key, value from state'\n\n\
         Views, each also with time, sender_name, sender, height, pos and seq:\n  \
         state(app, key, value, json): the present value of each key\n  \
-        changes(app, key, value, json, until): every write\n  \
+        changes(app, key, value, json, until): each value that was set, and each deletion\n  \
         appends(topic, number, value, json): the entries of topics\n  \
-        activity(app, outcome, request, output): the transactions\n\n\
-        A field of a JSON value is json->>'NAME'. Times are in UTC.")]
+        activity(app, outcome, request, output): the transactions, also those that give a key a lifetime\n\n\
+        A field of a JSON value is json->>'NAME'. In PostgreSQL that is always text, so cast a number. Times are in UTC.")]
     Query(query::Query),
     /// Keep the copy current, until you stop this command
     Follow(follow::Follow),

@@ -3,7 +3,7 @@
 use crate::cell::Cell;
 use crate::db::{PAGE_BYTES, PAGE_ROWS};
 use crate::error::{Error, Result};
-use crate::query::Page;
+use crate::query::{Page, StatesRead};
 use postgres::error::SqlState;
 use postgres::types::Type;
 use postgres::{Client, Column, SimpleQueryMessage};
@@ -14,6 +14,12 @@ const AS_READER: &str = "
     create function pg_temp.as_reader(query text) returns setof record security definer language plpgsql
         as 'begin return query execute query; end';
     alter function pg_temp.as_reader owner to pg_read_all_data";
+
+/// A transaction keeps a lock on each view that it has read, by whatever way.
+const STATES_READ: &str = "
+    select relation = pg_catalog.to_regclass('pg_temp.state') from pg_catalog.pg_locks
+    where pid = pg_catalog.pg_backend_pid() and mode = 'AccessShareLock'
+    and relation in (pg_catalog.to_regclass('pg_temp.state'), pg_catalog.to_regclass('quorate.state'))";
 
 pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_>)) -> Result {
     let privileged = "select rolsuper from pg_roles where rolname = session_user";
@@ -32,6 +38,7 @@ pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_
         return Err(Error::NotAQuery);
     }
     let names: Vec<String> = columns.iter().map(|column| column.name().to_owned()).collect();
+    let is_past = truths(client, "select pg_catalog.to_regclass('pg_temp.state') is not null")? == [true];
     // The simple protocol has the server print every type.
     let mut fetch = |client: &mut Client, statement: &str| {
         let messages = client.simple_query(statement).map_err(refused)?;
@@ -42,7 +49,9 @@ pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_
             _ => None,
         };
         let rows: Vec<Vec<Cell>> = messages.iter().filter_map(cells).collect();
-        page(Page { columns: &names, rows: &rows });
+        // A function takes its locks only when it runs, so ask before each page.
+        let warning = if is_past { states_read(client)?.judge()? } else { None };
+        page(Page { columns: &names, rows: &rows, warnings: warning.as_slice() });
         Ok::<_, Error>((rows.len(), rows.iter().map(|row| Cell::size_of(row)).sum::<usize>()))
     };
     if is_superuser {
@@ -66,6 +75,20 @@ pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_
         }
         wanted = (rows * PAGE_BYTES / bytes).clamp(1, PAGE_ROWS);
     }
+}
+
+fn states_read(client: &mut Client) -> Result<StatesRead> {
+    let locks = truths(client, STATES_READ)?;
+    Ok(StatesRead { past: locks.contains(&true), present: locks.contains(&false) })
+}
+
+/// The rows of a `query` whose one column is a truth value.
+fn truths(client: &mut Client, query: &str) -> Result<Vec<bool>> {
+    let truth = |message: &SimpleQueryMessage| match message {
+        SimpleQueryMessage::Row(row) => Some(row.get(0) == Some("t")),
+        _ => None,
+    };
+    Ok(client.simple_query(query)?.iter().filter_map(truth).collect())
 }
 
 fn definition((at, column): (usize, &Column)) -> String {

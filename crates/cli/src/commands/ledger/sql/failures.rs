@@ -137,6 +137,11 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
             "leave out --replay; the other checks have passed".to_owned(),
         ),
         Error::Query(_) => (ErrorCode::BadInput, "the database refuses the SQL".to_owned(), "the views are state, changes, appends and activity, and a field is json->>'NAME': see quorate sql query --help".to_owned()),
+        Error::Present => (
+            ErrorCode::BadInput,
+            "--at does not fit the SQL".to_owned(),
+            "name state in the query itself, without a schema; write your own view as: with NAME as (select ...)".to_owned(),
+        ),
         Error::NotAQuery => (
             ErrorCode::BadInput,
             "the SQL is no query".to_owned(),

@@ -1,12 +1,14 @@
 //! Reads the value of `--at`: a block, or a time as people write it.
 
-use jiff::civil::{Date, DateTime, Time};
-use jiff::tz::TimeZone;
+use jiff::civil::{Date, Time};
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ToSpan};
 use quorate_sql::At;
 use quorate_system::wall_ms;
 use quorate_types::time::millis;
 use quorate_types::{LedgerTime, Seq};
+use std::time::Duration;
 
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
@@ -21,13 +23,13 @@ pub(super) fn parse(text: &str) -> Result<At, &'static str> {
 
 /// A day means its end. Without an offset, days and times are in UTC.
 fn time(text: &str, now_ms: u64) -> Option<u64> {
-    let text = text.strip_suffix(" UTC").unwrap_or(text);
-    let words = text.to_lowercase();
+    let (text, says_utc) = text.strip_suffix(" UTC").map_or((text, false), |rest| (rest, true));
+    let words = text.to_ascii_lowercase();
     if words == "now" || words == "today" {
         return Some(now_ms);
     }
-    if let Some(span) = words.strip_suffix("ago") {
-        return Some(now_ms.saturating_sub(millis(humantime::parse_duration(span.trim()).ok()?)));
+    if let Some(before) = words.strip_suffix("ago") {
+        return Some(now_ms.saturating_sub(millis(span(text[..before.len()].trim())?)));
     }
     let today = TimeZone::UTC.to_datetime(Timestamp::from_millisecond(now_ms.try_into().ok()?).ok()?).date();
     let is_named = |day: &Date| {
@@ -35,14 +37,22 @@ fn time(text: &str, now_ms: u64) -> Option<u64> {
         words == "yesterday" || words.strip_prefix("last ").unwrap_or(&words) == weekday
     };
     let named = || today.series((-1).day()).skip(1).take(7).find(is_named);
-    let day = if text.contains(':') { None } else { text.parse().ok().or_else(named) };
-    let in_utc = |time: DateTime| TimeZone::UTC.to_timestamp(time).ok();
-    let time = match day {
-        Some(day) => in_utc(day.to_datetime(Time::MAX))?,
-        // A named time zone, in brackets, would be ignored.
-        None => text.parse().ok().or_else(|| in_utc(text.parse().ok().filter(|_| !text.contains('['))?))?,
+    let pieces = Pieces::parse(text).ok().or_else(|| named().map(Pieces::from))?;
+    // No part of the text may go unused.
+    let offset = match pieces.to_numeric_offset() {
+        Some(offset) if says_utc && offset != Offset::UTC => return None,
+        Some(offset) => offset,
+        None if pieces.time_zone_annotation().is_some() => return None,
+        None => Offset::UTC,
     };
+    let time = offset.to_timestamp(pieces.date().to_datetime(pieces.time().unwrap_or(Time::MAX))).ok()?;
     Some(time.as_millisecond().try_into().unwrap_or(0))
+}
+
+/// The case of a unit counts only in `M`, which is a month and no minute.
+fn span(text: &str) -> Option<Duration> {
+    let has_months = text.split(|sign: char| !sign.is_alphabetic()).any(|unit| unit == "M");
+    humantime::parse_duration(&if has_months { text.to_owned() } else { text.to_lowercase() }).ok()
 }
 
 #[cfg(test)]
@@ -60,6 +70,13 @@ mod tests {
             ("2027-01-10 18:00:01.250+00", "2027-01-10T18:00:01.25Z"),
             ("2027-01-10T18:00+01:00", "2027-01-10T17:00Z"),
             ("2027-01-10 18:00 UTC", "2027-01-10T18:00Z"),
+            ("20270110T180005+0100", "2027-01-10T17:00:05Z"),
+            ("20270110T1800", "2027-01-10T18:00Z"),
+            ("2027-01-10 18", "2027-01-10T18:00Z"),
+            ("2027-01-10T18Z UTC", "2027-01-10T18:00Z"),
+            ("2027-01-10T18:00+01:00[Europe/Paris]", "2027-01-10T17:00Z"),
+            ("1M ago", "2026-12-16T01:26:24Z"),
+            ("5 MINUTES AGO", "2027-01-15T11:55Z"),
             ("today", "2027-01-15T12:00Z"),
             ("yesterday", "2027-01-14T23:59:59.999Z"),
             ("Monday", "2027-01-11T23:59:59.999Z"),
@@ -68,8 +85,17 @@ mod tests {
         ] {
             assert_eq!(time(text, friday_noon), Some(ms(expected)), "{text}");
         }
-        for text in ["01/02/2027", "18:00", "soon", "ago", "2027-02-30", "2027-01-10T18:00[Europe/Paris]", ""]
-        {
+        for text in [
+            "01/02/2027",
+            "18:00",
+            "soon",
+            "ago",
+            "2027-02-30",
+            "2027-01-10T18:00[Europe/Paris]",
+            "2027-01-10[Europe/Paris]",
+            "2027-01-10T18:00+01:00 UTC",
+            "",
+        ] {
             assert_eq!(time(text, friday_noon), None, "{text}");
         }
     }

@@ -3,7 +3,7 @@
 use super::failures::{Stop, failure};
 use super::moment;
 use super::start::Source;
-use super::{Db, doubts, parsed};
+use super::{Db, parsed};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::output::time;
@@ -13,7 +13,7 @@ use crate::runtime;
 use crate::schema::{ListDocument, Time};
 use clap::Args;
 use quorate_api::json::Bytes;
-use quorate_sql::{At, Cell, Error, LedgerCopy, Location};
+use quorate_sql::{At, Cell, Error, Head, LedgerCopy, Location};
 use quorate_types::{ErrorCode, LedgerId, Seq};
 use serde::Serialize;
 use std::cell::OnceCell;
@@ -50,6 +50,8 @@ pub(super) struct Answered {
     columns: Vec<String>,
     height: u64,
     block_time: Time,
+    /// The block with whose state the copy begins; 0 if it has the whole history.
+    base: u64,
     /// The block that the view `state` shows.
     state_height: u64,
     current: bool,
@@ -81,9 +83,9 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
         Some(db) if context.global.genesis.is_none() => (None, parsed(db.clone())?),
         _ => context.ledger().and_then(|ledger| Ok((Some(ledger), asked.db.location(ledger)?)))?,
     };
-    for warning in doubts::check(&sql, location.is_file(), asked.at.is_some())? {
-        output.note(format!("warning: {warning}"));
-    }
+    // An answer that may mislead needs its warning in a script too.
+    let warn = |text: &str| output.loud().note(format!("warning: {text}"));
+    let mut looks_for_rounding = location.is_file();
     let (names, headings, mut list) = (OnceCell::new(), OnceCell::new(), None);
     let copy = LedgerCopy::reader(&location, ledger).map_err(|error| failure(&location, error))?;
     let answered = copy.query(&sql, asked.at, &mut |head, shown, page| {
@@ -94,32 +96,62 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
             }
             if let Some(At::Time(at)) = asked.at {
                 let (at, known) = (at.0, head.confirmed_ms.unwrap_or(0).max(head.time.0));
-                output.note(match shown {
-                    Seq::ZERO => {
-                        format!("warning: state is empty, since the ledger had no block at {}", time(at))
-                    }
+                match shown {
+                    Seq::ZERO => warn(&format!("state is empty, since the ledger had no block at {}", time(at))),
                     _ if asked.offline && at > known => {
-                        format!("warning: the copy may lack blocks from before {}", time(at))
+                        warn(&format!("the copy may lack blocks from before {}", time(at)));
                     }
-                    _ => format!("state shows {}, after block {shown}", time(at)),
-                });
+                    _ => output.note(format!("state shows {}, after block {shown}", time(at))),
+                }
+            }
+            for warning in gaps(head, &sql).iter().chain(page.warnings) {
+                warn(warning);
             }
             let head = Answered {
                 columns: names.clone(),
                 height: head.height.get(),
                 block_time: Time::of(head.time.0),
+                base: head.base.get(),
                 state_height: shown.get(),
                 current: !asked.offline,
             };
             let headings: &Vec<&str> = headings.get_or_init(|| names.iter().map(String::as_str).collect());
             Listing::new(output, &SQL_QUERY, &head, headings)
         });
+        if looks_for_rounding && page.rows.iter().flatten().any(may_be_rounded) {
+            looks_for_rounding = false;
+            warn("SQLite may have rounded a large number: its integers end below 2^63, and other numbers have 15 digits");
+        }
         let document = |row: &Vec<Cell>| Row(names.iter().cloned().zip(row.iter().map(in_json)).collect());
         list.page(page.rows, document, |row| row.iter().map(in_text).collect());
     });
     answered.map_err(|error| failure(&location, error))?;
     list.into_iter().for_each(|list| list.end(&()));
     Ok(())
+}
+
+/// What the copy lacks, and an answer to `sql` may need.
+fn gaps(head: &Head, sql: &str) -> Vec<String> {
+    let mut gaps = Vec::new();
+    if head.base != Seq::ZERO {
+        gaps.push(format!(
+            "the copy begins with the state after block {}: it lacks earlier changes, their senders and times, \
+             and perhaps earlier entries of topics",
+            head.base
+        ));
+    }
+    if !head.shows_lifetimes() && sql.to_lowercase().contains("activity") {
+        gaps.push(
+            "this copy has layout 1, so it does not show who gave a key its lifetime; a new copy does"
+                .to_owned(),
+        );
+    }
+    gaps
+}
+
+/// Whether `cell` is a floating-point number so large that it may lack the last digits of an integer.
+fn may_be_rounded(cell: &Cell) -> bool {
+    matches!(cell, Cell::Number(text) if text.parse::<f64>().is_ok_and(|number| number.abs() >= 2_f64.powi(53)))
 }
 
 /// Returns once the copy has all that was committed before this call.
