@@ -13,7 +13,7 @@ use quorate_types::ErrorCode;
 use serde_json::Value;
 use std::io::{BufRead, IsTerminal, Read, Write};
 
-pub(crate) use csv::may_be_guarded;
+pub(crate) use csv::{may_be_escaped, may_be_guarded};
 pub(crate) use list::List;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

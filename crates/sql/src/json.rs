@@ -14,17 +14,30 @@ const MAX_EXPONENT_DIGITS: usize = 2;
 
 /// Whether `text` is JSON that both databases accept, and read alike.
 pub(crate) fn is_portable(text: &str) -> bool {
-    serde_json::from_str::<IgnoredAny>(text).is_ok() && keeps_limits(text).is_some()
+    is_json(text) && keeps_limits(text).is_ok()
+}
+
+/// If `value` is an object or an array of JSON, and yet its column `json` stays null: the reason, as
+/// what the value has.
+pub fn why_no_fields(value: &[u8]) -> Option<&'static str> {
+    if !matches!(value.trim_ascii_start(), [b'{' | b'[', ..]) {
+        return None;
+    }
+    keeps_limits(str::from_utf8(value).ok().filter(|text| is_json(text))?).err()
+}
+
+fn is_json(text: &str) -> bool {
+    serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
 /// `rest` must be valid JSON.
-fn keeps_limits(mut rest: &str) -> Option<()> {
+fn keeps_limits(mut rest: &str) -> Result<(), &'static str> {
     // The names in each open object or array.
     let mut open: Vec<HashSet<Cow<'_, str>>> = Vec::new();
     while let Some(first) = rest.bytes().next() {
         let mut length = 1;
         match first {
-            b'{' | b'[' if open.len() == MAX_DEPTH => return None,
+            b'{' | b'[' if open.len() == MAX_DEPTH => return Err("more than 100 levels"),
             b'{' | b'[' => open.push(HashSet::new()),
             b'}' | b']' => drop(open.pop()),
             b'"' => {
@@ -32,25 +45,27 @@ fn keeps_limits(mut rest: &str) -> Option<()> {
                     length += if rest.as_bytes()[length] == b'\\' { 2 } else { 1 };
                 }
                 length += 1;
-                let string = unquoted(&rest[..length])?;
-                if rest[length..].trim_start().starts_with(':') && !open.last_mut()?.insert(string) {
-                    return None;
+                let string = unquoted(&rest[..length]).ok_or("an escape for zero or for half a character")?;
+                let is_name = rest[length..].trim_start().starts_with(':');
+                if is_name && open.last_mut().is_some_and(|names| !names.insert(string)) {
+                    return Err("a name twice in one object");
                 }
             }
             b'-' | b'0'..=b'9' => {
                 length = rest.bytes().take_while(|byte| b"0123456789+-.eE".contains(byte)).count();
                 let exponent = rest[..length].split_once(['e', 'E']).map_or("", |(_, exponent)| exponent);
-                if length > MAX_NUMBER_BYTES
-                    || exponent.trim_start_matches(['+', '-']).len() > MAX_EXPONENT_DIGITS
-                {
-                    return None;
+                if length > MAX_NUMBER_BYTES {
+                    return Err("a number of more than 100 characters");
+                }
+                if exponent.trim_start_matches(['+', '-']).len() > MAX_EXPONENT_DIGITS {
+                    return Err("an exponent of more than two digits");
                 }
             }
             _ => {}
         }
         rest = &rest[length..];
     }
-    Some(())
+    Ok(())
 }
 
 /// `None` if the string has an escape for zero, or for half a character.

@@ -34,5 +34,6 @@ pub use copy::{Head, LedgerCopy};
 pub use db::Location;
 pub use error::{Error, Result};
 pub use follower::{Block, Follower};
+pub use json::why_no_fields;
 pub use query::{At, Page};
 pub use scratch::Scratch;

@@ -37,6 +37,12 @@ pub(crate) fn may_be_guarded(cell: &str) -> bool {
             .any(|part| is_formula(part, true))
 }
 
+/// Whether `cell` may have the escape of a control character that [`row`] has written.
+pub(crate) fn may_be_escaped(cell: &str) -> bool {
+    let escaped = |rest: &str| char::from_u32(u32::from_str_radix(rest.split_once('}')?.0, 16).ok()?);
+    cell.split("\\u{").skip(1).filter_map(escaped).any(char::is_control)
+}
+
 /// Escapes control characters. A file keeps its carriage returns, and its marks of writing direction.
 fn printable(text: &str, is_terminal: bool) -> String {
     if is_terminal {

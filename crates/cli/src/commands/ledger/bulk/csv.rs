@@ -2,7 +2,8 @@
 //! lenient reader would take the following rows for a part of the value.
 
 use super::source::{Fault, MAX_RECORD_BYTES, Source, text};
-use memchr::memchr;
+use crate::output::{may_be_escaped, may_be_guarded};
+use memchr::{memchr, memchr2};
 
 /// As many as a spreadsheet has. The limit keeps a line of separators from filling the memory.
 const MAX_COLUMNS: usize = 16_384;
@@ -75,7 +76,24 @@ impl Row {
         loop {
             match Self::at(source, 0, separator)? {
                 Some(row) if row.width() == 0 => source.consume(row.next, row.lines),
-                other => return Ok(other),
+                other => return Ok(other.inspect(|row| row.warn_of_marks(source))),
+            }
+        }
+    }
+
+    /// Warns if `-o csv` may have changed a cell. Only the user knows, so the cell stays as it is.
+    pub(super) fn warn_of_marks(&self, source: &mut Source) {
+        let marked = self.cells.iter().filter(|cell| memchr2(b'\'', b'\\', cell).is_some());
+        for cell in marked.map(|cell| String::from_utf8_lossy(cell)) {
+            if may_be_guarded(&cell) {
+                source.warn(
+                    "a cell keeps an apostrophe that -o csv may have put before =, +, - or @; to copy data exactly, use JSON",
+                );
+            }
+            if may_be_escaped(&cell) {
+                source.warn(
+                    "a cell keeps an escape that -o csv may have put for a control character; to copy data exactly, use JSON",
+                );
             }
         }
     }

@@ -95,6 +95,8 @@ pub(super) struct Input {
     reader: Reader,
     prefix: Vec<u8>,
     from: u64,
+    /// Whether a warning has named a record whose fields SQL cannot read.
+    has_hidden_fields: bool,
 }
 
 impl Input {
@@ -119,7 +121,7 @@ impl Input {
         if reader.unit() == Unit::Line {
             source.skip_to(from)?;
         }
-        Ok(Self { source, reader, prefix, from })
+        Ok(Self { source, reader, prefix, from, has_hidden_fields: false })
     }
 
     pub(super) fn unit(&self) -> Unit {
@@ -133,6 +135,16 @@ impl Input {
             found.as_mut().filter(|record| !record.key.is_empty() && !self.prefix.is_empty())
         {
             record.key = [&self.prefix[..], &record.key].concat();
+        }
+        if !self.has_hidden_fields
+            && let Some(record) = &found
+            && let Some(why) = quorate_sql::why_no_fields(&record.value)
+        {
+            self.has_hidden_fields = true;
+            let place = self.unit().range(record.span);
+            self.source.warn(&format!(
+                "SQL will find no field of {place}, whose JSON has {why}; later records are not checked for this"
+            ));
         }
         Ok(found)
     }

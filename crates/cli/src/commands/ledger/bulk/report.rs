@@ -211,12 +211,17 @@ impl Report {
     /// Prints the summary. Fails unless all of the input is written.
     pub(super) async fn finish(mut self, context: &Context, client: Option<&Client>) -> Result {
         let output = context.output;
+        // What an import writes stays in the blocks, so --quiet only delays its warnings. JSON has them anyway.
+        let warnings = if output.is_json() { output } else { output.loud() };
+        for warning in self.notes.iter().filter(|note| output.quiet && note.starts_with("warning:")) {
+            warnings.note(warning);
+        }
         if self.expired > 0 {
             output.note(format!("left out {} whose time has passed", self.counted(self.expired)));
         }
         if let Some(key) = self.first_repeated.as_deref().map(quoted) {
             let (repeated, all) = (self.repeated, self.written);
-            output.note(format!(
+            warnings.note(format!(
                 "warning: {repeated} of {all} records repeated an earlier key, such as {key}; the last value stays"
             ));
         }

@@ -59,6 +59,7 @@ impl Rows {
         if heading.cells[1..].iter().all(|cell| cell.starts_with(b" ")) && heading.cells.len() > 1 {
             source.warn("the space after a separator becomes part of the cell");
         }
+        heading.warn_of_marks(source);
         source.consume(heading.next, heading.lines);
         Ok(Some(rows))
     }

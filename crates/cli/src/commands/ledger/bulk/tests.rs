@@ -160,6 +160,16 @@ fn doubtful_records_get_a_warning() {
         ("id, kg\na, x\n", "space after a separator"),
         ("id,kg\na ,x\n", "ends with a space"),
         ("id,kg\n4.00638E+12,x\n", "rounded"),
+        ("id,phone\na,'+49 30 1234\nb,\"'-1,5\"\n", "apostrophe"),
+        ("id,note\n'@a,it's \\u{e9}\n", "apostrophe"),
+        ("id,'+/-\na,x\n", "apostrophe"),
+        ("id,note\na,'tis \\u{1b}\n", "control character"),
+        (
+            r#"{"id":1,"p":2.5e-12} {"id":2,"p":2.5e-120} {"id":3,"p":1e100}"#,
+            "entry 2, whose JSON has an exponent",
+        ),
+        (r#"{"id":1,"a":{"b":1,"b":2}}"#, "a name twice"),
+        (r#"{"id":1,"a":"\u0000"}"#, "an escape for zero"),
     ] {
         let mut input = Input::begin(file(text), keys(RECORDS)).unwrap();
         while input.next().unwrap().is_some() {}
@@ -271,6 +281,8 @@ fn what_is_not_imported_is_named_once() {
         ("key,ttl,value\na,5,1\n", r#"columns are not imported: "ttl""#),
         (r#"{"key":"a","value":"","ttl":5}[{"key":"b","value":"","ttl":5}]"#, r#"not imported: "ttl""#),
         ("key,value\n4.00638E+12,a\n4.00638E+12,b\n", "rounded"),
+        ("key,value\na,'=1+1\n", "apostrophe"),
+        ("key,value\na,1e100\nb,{1e100\nc,[1e100]\n", "no field of line 4"),
     ] {
         let mut input = Input::begin(file(text), keys("")).unwrap();
         while input.next().unwrap().is_some() {}
