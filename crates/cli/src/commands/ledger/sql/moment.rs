@@ -52,7 +52,8 @@ fn time(text: &str, now_ms: u64) -> Option<u64> {
 /// The case of a unit counts only in `M`, which is a month and no minute.
 fn span(text: &str) -> Option<Duration> {
     let has_months = text.split(|sign: char| !sign.is_alphabetic()).any(|unit| unit == "M");
-    humantime::parse_duration(&if has_months { text.to_owned() } else { text.to_lowercase() }).ok()
+    let lower = text.to_lowercase();
+    humantime::parse_duration(if has_months { text } else { lower.as_str() }).ok()
 }
 
 #[cfg(test)]

@@ -97,7 +97,9 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
             if let Some(At::Time(at)) = asked.at {
                 let (at, known) = (at.0, head.confirmed_ms.unwrap_or(0).max(head.time.0));
                 match shown {
-                    Seq::ZERO => warn(&format!("state is empty, since the ledger had no block at {}", time(at))),
+                    Seq::ZERO => {
+                        warn(&format!("state is empty, since the ledger had no block at {}", time(at)))
+                    }
                     _ if asked.offline && at > known => {
                         warn(&format!("the copy may lack blocks from before {}", time(at)));
                     }
@@ -120,7 +122,7 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
         });
         if looks_for_rounding && page.rows.iter().flatten().any(may_be_rounded) {
             looks_for_rounding = false;
-            warn("SQLite may have rounded a large number: its integers end below 2^63, and other numbers have 15 digits");
+            warn("SQLite may have rounded a large number: only its integers below 2^63 are exact");
         }
         let document = |row: &Vec<Cell>| Row(names.iter().cloned().zip(row.iter().map(in_json)).collect());
         list.page(page.rows, document, |row| row.iter().map(in_text).collect());
