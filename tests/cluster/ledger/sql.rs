@@ -1,5 +1,6 @@
 //! Tests `quorate sql` on SQLite and on PostgreSQL. `sqlite3` and `psql` read and edit the copies.
 
+mod answers;
 mod contents;
 mod crashes;
 mod edits;

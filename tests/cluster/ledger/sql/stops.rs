@@ -1,6 +1,7 @@
 //! What a follower cannot get past stops it with a fix, and leaves a copy that passes its check.
 //! `crates/examples/tests/versions.rs` has unknown rules, and `lying_gateways/sql.rs` a liar.
 
+use super::answers::warnings;
 use super::{Db, ONE_MEMBER, postgres};
 use crate::operate::proposals::{has, json as operator};
 use std::io::Write;
@@ -74,7 +75,11 @@ fn a_narrow_key_and_a_reopening_stop_a_follower() {
         has(&follower.ends(8), &["was reopened", "begin a new copy with another --db", "archive"]);
         has(&old.fail(&["query", "select 1"], 8), &["is no copy of this ledger", "another --db"]);
         assert_eq!(old.json(&["check", "--replay", "--genesis", "first.toml"])["keys"], 1);
-        new.catch_up();
+        assert!(new.json(&["query", "select 1"])["base"].as_u64() > Some(0));
+        has(
+            &warnings(&new, &["select count(*) from changes"]),
+            &["the copy begins with the state after block"],
+        );
         assert_eq!(new.sql("select key, value, sender_name from state order by key"), "a|1|\nb|2|client");
         assert_eq!(new.sql("select topic, value, height from entries"), "log|first|");
         assert_eq!(new.json(&["check"])["incomplete_topics"], 0);
