@@ -38,7 +38,7 @@ pub enum Error {
     #[error("its table head names the ledger {0}")]
     OtherLedger(String),
     /// The copy has this layout, which the program does not know.
-    #[error("its table head names layout {0}, and this program knows layout {known}", known = crate::layout::VERSION)]
+    #[error("its table head names layout {0}, and this program knows layouts 1 to {known}", known = crate::layout::VERSION)]
     Layout(i64),
     /// Another follower has written to the copy.
     #[error("another follower has written to the copy")]
@@ -77,6 +77,11 @@ pub enum Error {
     /// The database does not accept the user's SQL.
     #[error("{0}")]
     Query(String),
+    /// A query for a past moment reads the view `state` that is stored in the copy.
+    #[error(
+        "it reads state through another view, a function or the name of its schema, and so in the present"
+    )]
+    Present,
     /// The user's SQL is not one statement that only reads.
     #[error("it is not one statement that only reads")]
     NotAQuery,
