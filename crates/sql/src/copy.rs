@@ -12,6 +12,8 @@ use quorate_types::{BlockCertificate, Handover, Header, LedgerId, LedgerTime, Se
 
 /// How many bytes of leaves go into a tree at once.
 const STEP_BYTES: usize = 256 << 10;
+/// How long a confirmation shows that a follower runs. It confirms every five seconds.
+const FOLLOWED_MS: u64 = 15_000;
 
 /// A connection to the database that holds the copy of one ledger, or is to hold it.
 pub struct LedgerCopy {
@@ -92,22 +94,48 @@ impl LedgerCopy {
     /// Opens the copy of `ledger` for a follower. Makes an empty file if there is none.
     ///
     /// # Errors
-    /// If the database cannot be reached, or holds something else. It then stays as it was.
+    /// If the database cannot be reached.
     pub fn writer(location: &Location, ledger: LedgerId) -> Result<Self> {
-        let mut copy = Self::of(location.open(Access::Write)?, ledger);
-        copy.head().map(|_| copy)
+        Ok(Self::of(location.open(Access::Write)?, ledger))
     }
 
     pub(crate) fn of(db: Box<dyn Database>, ledger: impl Into<Option<LedgerId>>) -> Self {
         Self { db, ledger: ledger.into() }
     }
 
-    /// Tries to become the copy's only follower, until this value is dropped.
+    /// Tries to become the copy's only follower, until this value is dropped. Call [`LedgerCopy::head`] first, so
+    /// that a database that holds something else stays as it was.
+    ///
+    /// Where no lock can be had, it yields to a follower that has confirmed the copy lately, and after `since_ms`.
     ///
     /// # Errors
     /// If the database fails.
-    pub fn try_lock(&mut self) -> Result<bool> {
-        self.db.try_lock()
+    pub fn try_lock(&mut self, since_ms: u64, now_ms: u64) -> Result<bool> {
+        let is_free = self.db.try_lock()?;
+        if !is_free || !self.lacks_lock() {
+            return Ok(is_free);
+        }
+        let confirmed = self.head()?.and_then(|head| head.confirmed_ms);
+        Ok(confirmed.is_none_or(|time_ms| time_ms <= since_ms || time_ms.abs_diff(now_ms) > FOLLOWED_MS))
+    }
+
+    /// Whether [`LedgerCopy::try_lock`] has succeeded without a lock. Other writers then take each
+    /// [`Follower::confirm`](crate::Follower::confirm) for a sign of a running follower.
+    pub fn lacks_lock(&self) -> bool {
+        self.db.lacks_lock()
+    }
+
+    /// Changes nothing, but fails where a write would. That is cheaper to learn before the state is read.
+    ///
+    /// # Errors
+    /// If the database refuses to write to the copy.
+    pub fn try_write(&mut self) -> Result {
+        if self.head()?.is_none() {
+            return Ok(());
+        }
+        self.db.begin(Access::Write)?;
+        self.db.change("update head set height = height where 1 = 0", &[])?;
+        self.db.run("commit")
     }
 
     /// `None` if the database is still empty.
@@ -115,6 +143,12 @@ impl LedgerCopy {
     /// # Errors
     /// If the database fails, or holds something else than a copy of this ledger.
     pub fn head(&mut self) -> Result<Option<Head>> {
+        self.db.begin(Access::Read)?;
+        let head = self.read_head()?;
+        self.db.run("commit").map(|()| head)
+    }
+
+    fn read_head(&mut self) -> Result<Option<Head>> {
         if self.db.is_empty()? {
             return Ok(None);
         }
@@ -142,7 +176,7 @@ impl LedgerCopy {
     /// Begins to read one snapshot.
     pub(crate) fn snapshot(&mut self) -> Result<Head> {
         self.db.begin(Access::Read)?;
-        self.head()?.ok_or(Error::Empty)
+        self.read_head()?.ok_or(Error::Empty)
     }
 
     /// A block that the copy must have.

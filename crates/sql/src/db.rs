@@ -24,27 +24,25 @@ pub struct Location(Place);
 #[derive(Clone, Debug)]
 enum Place {
     File(PathBuf),
-    Server(Box<postgres::Url>),
+    Server(Box<postgres::Target>),
 }
 
 impl Location {
-    /// Takes `text` for a URL if it has a scheme, and else for a path.
+    /// Takes `text` for a database if it has a scheme or words such as `host=`, and else for a path. What it
+    /// leaves open about a database comes from where `psql` takes it.
     ///
     /// # Errors
-    /// If it is a malformed URL, or one of another database.
+    /// If it is malformed or a URL of another database, or if a setting cannot be honoured.
     pub fn parse(text: PathBuf) -> Result<Self> {
         let whole = text.to_string_lossy();
-        match whole.split_once("://") {
-            Some(("postgres" | "postgresql", _)) => {
-                Ok(Self(Place::Server(Box::new(postgres::Url::parse(&whole)?))))
-            }
-            Some((scheme, _)) => Err(Error::Location(format!("{scheme}:// is no URL of PostgreSQL"))),
-            None if ["host=", "dbname="]
-                .iter()
-                .any(|word| whole.split(' ').any(|pair| pair.starts_with(word))) =>
-            {
-                Err(Error::Location("it names a database of PostgreSQL, but not as a URL".to_owned()))
-            }
+        let scheme = whole.split_once("://").map(|(scheme, _)| scheme);
+        if matches!(scheme, Some("postgres" | "postgresql"))
+            || (postgres::has_keywords(&whole) && !text.exists())
+        {
+            return Ok(Self(Place::Server(Box::new(postgres::Target::parse(&whole)?))));
+        }
+        match scheme {
+            Some(scheme) => Err(Error::Location(format!("{scheme}:// is no URL of PostgreSQL"))),
             None => Ok(Self(Place::File(text))),
         }
     }
@@ -57,7 +55,7 @@ impl Location {
     pub(crate) fn open(&self, access: Access) -> Result<Box<dyn Database>> {
         Ok(match &self.0 {
             Place::File(path) => Box::new(Sqlite::open(path, access)?),
-            Place::Server(url) => Box::new(postgres::Postgres::connect(url, access)?),
+            Place::Server(target) => Box::new(postgres::Postgres::connect(target)?),
         })
     }
 }
@@ -67,7 +65,7 @@ impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Place::File(path) => path.display().fmt(f),
-            Place::Server(url) => url.fmt(f),
+            Place::Server(target) => target.fmt(f),
         }
     }
 }
@@ -78,14 +76,19 @@ pub(crate) enum Access {
     Write,
 }
 
-/// A connection. Dropping it rolls back, and frees the follower's lock.
+/// A connection. Dropping it rolls back, and frees the follower's lock. Only [`Database::try_lock`] may be
+/// called outside a transaction.
 pub(crate) trait Database: Send {
     /// Whether the database has nothing where a copy would stand.
     fn is_empty(&mut self) -> Result<bool>;
     /// Whether a table `head` has the columns `layout` and `ledger`. Call this before any table is read.
     fn has_head(&mut self) -> Result<bool>;
-    /// Tries to become the only follower.
+    /// Tries to become the only follower. Returns `false` while another one holds the lock.
     fn try_lock(&mut self) -> Result<bool>;
+    /// Whether [`Database::try_lock`] has let us pass without the lock, as behind a pooler.
+    fn lacks_lock(&self) -> bool {
+        false
+    }
     /// Begins a transaction. One that reads sees a single snapshot.
     fn begin(&mut self, access: Access) -> Result;
     /// Makes the tables and views.

@@ -22,6 +22,12 @@ pub enum Error {
     /// The user may not read, or may not write, the database.
     #[error("{0}")]
     Denied(String),
+    /// The database takes no writes, as a standby does.
+    #[error("{0}")]
+    ReadOnly(String),
+    /// The server has refused the login, or we have refused the server.
+    #[error("{0}")]
+    Refused(String),
     /// The database has refused something else.
     #[error("{0}")]
     Database(String),
@@ -40,8 +46,8 @@ pub enum Error {
     /// The copy has this layout, which the program does not know.
     #[error("its table head names layout {0}, and this program knows layout {known}", known = crate::layout::VERSION)]
     Layout(i64),
-    /// Another follower has written to the copy.
-    #[error("another follower has written to the copy")]
+    /// The copy is not where its follower has left it.
+    #[error("another follower has written to the copy, or the database has lost its last rows")]
     Overtaken,
     /// This block of the ledger does not follow the copy's last one.
     #[error("block {0} of the ledger does not follow the copy's last block")]
@@ -83,9 +89,21 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether a follower should just begin again from the copy's head.
+    /// Whether a follower should just begin again from the copy's head. That holds for all that the database says,
+    /// since its administrator can mend any of it. It does not hold for what we find in the copy or in a block.
     pub fn may_pass(&self) -> bool {
-        matches!(self, Self::Away(_) | Self::Overtaken)
+        matches!(
+            self,
+            Self::Location(_)
+                | Self::Away(_)
+                | Self::Full(_)
+                | Self::Denied(_)
+                | Self::ReadOnly(_)
+                | Self::Refused(_)
+                | Self::Database(_)
+                | Self::Empty
+                | Self::Overtaken
+        )
     }
 }
 

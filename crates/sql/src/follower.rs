@@ -43,6 +43,8 @@ pub struct Follower {
     last: Header,
     /// Whether that block has a certificate of its own. A copy ends only at such a block.
     is_certified: bool,
+    /// The block with whose state the copy has begun.
+    base: Seq,
     committed: Seq,
     /// The epoch of that block, to which the stored handovers lead.
     committed_epoch: Epoch,
@@ -67,7 +69,7 @@ impl Follower {
         let tree = copy.tree(&empty, &header, progress)?;
         let batch = Batch::after(&mut *copy.db)?;
         copy.db.run("commit")?;
-        Self::at(copy, trust.genesis(), (scratch, tree), header, batch)
+        Ok(Self { base: head.base, ..Self::at(copy, trust.genesis(), (scratch, tree), header, batch)? })
     }
 
     pub(crate) fn at(
@@ -88,6 +90,7 @@ impl Follower {
             batch,
             last,
             is_certified: true,
+            base: committed,
             committed,
             committed_epoch,
             is_writing: false,
@@ -141,19 +144,21 @@ impl Follower {
         if self.is_writing { self.commit(trust) } else { Ok(()) }
     }
 
+    /// Begins a transaction, if the copy is where we have left it. This fence holds without any lock. It also
+    /// notices a standby that a pooler has put in the server's place.
+    fn begin(&mut self) -> Result {
+        self.copy.db.begin(Access::Write)?;
+        let fence = "update head set height = height where height = $1 and base = $2 and ledger = $3";
+        let values =
+            [self.committed.get().into(), self.base.get().into(), Cell::Text(self.last.ledger.to_string())];
+        if self.copy.db.change(fence, &values)? == 1 { Ok(()) } else { Err(Error::Overtaken) }
+    }
+
     fn write(&mut self) -> Result {
-        let db = &mut *self.copy.db;
         if !std::mem::replace(&mut self.is_writing, true) {
-            db.begin(Access::Write)?;
-            // The lock makes a second follower wait. This holds even if the lock was lost or bypassed.
-            if db
-                .change("update head set height = height where height = $1", &[self.committed.get().into()])?
-                != 1
-            {
-                return Err(Error::Overtaken);
-            }
+            self.begin()?;
         }
-        self.batch.write(db)
+        self.batch.write(&mut *self.copy.db)
     }
 
     /// Makes the added blocks visible, if the last of them has a certificate.
@@ -181,10 +186,10 @@ impl Follower {
     /// # Errors
     /// If the database fails, or another follower has written.
     pub fn confirm(&mut self, time_ms: u64) -> Result {
-        let values = [time_ms.into(), self.committed.get().into()];
-        match self.copy.db.change("update head set confirmed_ms = $1 where height = $2", &values)? {
-            1 => Ok(()),
-            _ => Err(Error::Overtaken),
+        if !self.is_writing {
+            self.begin()?;
         }
+        self.copy.db.change("update head set confirmed_ms = $1", &[time_ms.into()])?;
+        if self.is_writing { Ok(()) } else { self.copy.db.run("commit") }
     }
 }

@@ -1,19 +1,29 @@
 //! A copy in the schema `quorate` of a PostgreSQL database.
+//!
+//! A pooler may give each transaction another session. So every statement runs in a transaction, every setting
+//! is local to that, and no statement has a name. Only `ask` names some, in a transaction that never commits.
 
 mod ask;
-mod url;
+mod connect;
+mod lock;
+mod settings;
+mod syntax;
+mod tls;
+mod verifier;
 
-pub(super) use url::Url;
+pub(super) use connect::Target;
+pub(super) use settings::has_keywords;
 
 use super::{Access, Database};
 use crate::cell::{Cell, Row};
 use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, Kind, RELATIONS, Table, definitions};
 use crate::query::Page;
+use lock::Lock;
+use postgres::Client;
+use postgres::error::SqlState;
 use postgres::fallible_iterator::FallibleIterator;
 use postgres::types::{ToSql, Type};
-use postgres::{Client, Statement};
-use std::collections::HashMap;
 use std::error::Error as _;
 
 const DIALECT: Dialect = Dialect {
@@ -29,10 +39,17 @@ fn parsed(flag: &str, text: &str) -> String {
     format!("case when {flag} = 1 then {text}::jsonb end")
 }
 
-/// The follower's advisory lock: "quorate" in ASCII.
-const LOCK: i64 = 0x71_75_6f_72_61_74_65;
 /// The first version with the role `pg_read_all_data`.
 const OLDEST_SERVER: u64 = 14;
+
+/// The last column says whether this very client has begun the session. A pooler sets the name afterwards.
+const FACTS: &str = "
+    select current_setting('server_encoding'), current_setting('server_version_num')::bigint, pg_is_in_recovery(),
+        exists (select from pg_show_all_settings()
+            where name = 'application_name' and source = 'client' and setting = left($1, 63))";
+
+/// A publication refuses updates to a table without a key, unless the table has this.
+const IDENTIFY_HEAD: &str = "alter table quorate.head replica identity full";
 
 /// Our own statements all go by an index. Statistics that lag behind a growing table would have each of
 /// them read the whole table.
@@ -51,14 +68,20 @@ const DESCRIPTION: &str = "
 
 pub(super) struct Postgres {
     client: Client,
-    prepared: HashMap<String, Statement>,
+    is_standby: bool,
+    /// Whether the session is ours alone, and ends with the connection.
+    is_direct: bool,
+    has_lock: bool,
 }
 
+/// The kind of an error chooses the advice. A follower outlasts them all.
 impl From<postgres::Error> for Error {
     fn from(error: postgres::Error) -> Self {
         let Some(refusal) = error.as_db_error() else {
             let text = error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"));
             let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
+            // rustls puts these words before the verdicts of our verifier.
+            let text = text.replace("unexpected error: ", "");
             // rustls reports a certificate that it refuses as invalid data.
             let is_lost = cause.is_some_and(|cause| cause.kind() != std::io::ErrorKind::InvalidData);
             return if is_lost || error.is_closed() { Self::Away(text) } else { Self::Database(text) };
@@ -67,7 +90,8 @@ impl From<postgres::Error> for Error {
             [Some(refusal.message()), refusal.hint()].into_iter().flatten().collect::<Vec<_>>().join(". ");
         match refusal.code().code() {
             "53100" => Self::Full(text),
-            "42501" | "25006" => Self::Denied(text),
+            "42501" => Self::Denied(text),
+            "25006" => Self::ReadOnly(text),
             "3D000" => Self::Location(format!("{text}: make it with createdb -E UTF8 -T template0")),
             // Connections, conflicts of transactions, resources, and a server that stops or starts.
             code if ["08", "40", "53", "57P"].iter().any(|class| code.starts_with(class)) => Self::Away(text),
@@ -76,14 +100,23 @@ impl From<postgres::Error> for Error {
     }
 }
 
-type Value<'a> = Box<dyn ToSql + Sync + 'a>;
+/// A statement without a name needs the types of its values, and then takes one round trip.
+type Value<'a> = (Box<dyn ToSql + Sync + 'a>, Type);
+
+fn typed<'a>(value: impl ToSql + Sync + 'a, kind: Type) -> Value<'a> {
+    (Box::new(value), kind)
+}
 
 fn value(cell: &Cell) -> Value<'_> {
     match cell {
-        Cell::Text(text) => Box::new(text),
-        Cell::Bytes(bytes) => Box::new(bytes),
-        other => Box::new(other.int()),
+        Cell::Text(text) => typed(text, Type::TEXT),
+        Cell::Bytes(bytes) => typed(bytes, Type::BYTEA),
+        other => typed(other.int(), Type::INT8),
     }
+}
+
+fn borrowed<'a>(values: &'a [Value<'_>]) -> Vec<(&'a (dyn ToSql + Sync), Type)> {
+    values.iter().map(|(value, kind)| (&**value as &(dyn ToSql + Sync), kind.clone())).collect()
 }
 
 fn cells(row: &postgres::Row) -> std::result::Result<Row, postgres::Error> {
@@ -98,16 +131,11 @@ fn cells(row: &postgres::Row) -> std::result::Result<Row, postgres::Error> {
 }
 
 impl Postgres {
-    pub(super) fn connect(url: &Url, access: Access) -> Result<Self> {
-        let mut client = url.connect()?;
-        client.batch_execute("set search_path = pg_catalog")?;
-        if access == Access::Read {
-            // `check` and past states need temporary tables. A reader never commits.
-            client.batch_execute("set default_transaction_read_only = off")?;
-        }
-        let facts =
-            "select current_setting('server_encoding'), current_setting('server_version_num')::bigint";
-        let facts = client.query_one(facts, &[])?;
+    pub(super) fn connect(target: &Target) -> Result<Self> {
+        let mut client = target.connect()?;
+        client.batch_execute("begin; set local search_path = pg_catalog")?;
+        let facts = client.query_typed_one(FACTS, &[(&target.application_name(), Type::TEXT)])?;
+        client.batch_execute("commit")?;
         if facts.get::<_, &str>(0) != "UTF8" {
             return Err(Error::Location(
                 "its encoding is not UTF-8: make one with createdb -E UTF8 -T template0".to_owned(),
@@ -116,27 +144,24 @@ impl Postgres {
         if facts.get::<_, i64>(1).unsigned_abs() / 10_000 < OLDEST_SERVER {
             return Err(Error::Location(format!("the server is older than PostgreSQL {OLDEST_SERVER}")));
         }
-        // The server must notice a follower whose machine has died, to free its lock.
-        let settings =
-            "set search_path = quorate; set tcp_keepalives_idle = 30; set tcp_keepalives_interval = 10;
-                        set tcp_keepalives_count = 3; set row_security = off;";
-        client.batch_execute(
-            &PLANNER.iter().fold(settings.to_owned(), |all, name| format!("{all} set {name} = off;")),
-        )?;
-        Ok(Self { client, prepared: HashMap::new() })
+        Ok(Self { client, is_standby: facts.get(2), is_direct: facts.get(3), has_lock: false })
     }
 
-    fn prepare(&mut self, text: &str) -> Result<Statement> {
-        if !self.prepared.contains_key(text) {
-            self.prepared.insert(text.to_owned(), self.client.prepare(text)?);
+    /// Gives the `head` of an older copy what a new one has.
+    fn identify_head(&mut self) -> Result {
+        self.begin(Access::Write)?;
+        let lacking = "count(*) from pg_class
+            where oid = to_regclass('quorate.head') and relreplident = 'd' and pg_has_role(relowner, 'usage')";
+        if self.in_catalogue(lacking)? > 0 {
+            // New readers queue behind this statement, so it soon gives up. The commit then rolls back. If a
+            // publication needs the change, the next write fails, and the follower comes here again.
+            let _ = self.run(&format!("set local lock_timeout = '200ms'; {IDENTIFY_HEAD}"));
         }
-        Ok(self.prepared[text].clone())
+        self.run("commit")
     }
 
     fn execute(&mut self, statement: &str, values: &[Value<'_>]) -> Result<u64> {
-        let values: Vec<&(dyn ToSql + Sync)> = values.iter().map(|value| &**value as _).collect();
-        let statement = self.prepare(statement)?;
-        Ok(self.client.execute(&statement, &values)?)
+        Ok(self.client.execute_typed(statement, &borrowed(values))?)
     }
 
     /// Runs one `statement` for all `rows`. It gets the expression for them.
@@ -146,12 +171,12 @@ impl Postgres {
         }
         let array = |(at, kind): (usize, &Kind)| -> (String, Value<'_>) {
             let column = rows.iter().map(|row| &row[at]);
-            let (name, values): (_, Value<'_>) = match kind {
-                Kind::Int => ("bigint", Box::new(column.map(Cell::int).collect::<Vec<_>>())),
-                Kind::Text => ("text", Box::new(column.map(Cell::text).collect::<Vec<_>>())),
-                Kind::Bytes => ("bytea", Box::new(column.map(Cell::bytes).collect::<Vec<_>>())),
+            let values = match kind {
+                Kind::Int => typed(column.map(Cell::int).collect::<Vec<_>>(), Type::INT8_ARRAY),
+                Kind::Text => typed(column.map(Cell::text).collect::<Vec<_>>(), Type::TEXT_ARRAY),
+                Kind::Bytes => typed(column.map(Cell::bytes).collect::<Vec<_>>(), Type::BYTEA_ARRAY),
             };
-            (format!("${}::{name}[]", at + 1), values)
+            (format!("${}", at + 1), values)
         };
         let (arrays, values): (Vec<_>, Vec<_>) = kinds.iter().enumerate().map(array).unzip();
         self.execute(&statement(&format!("unnest({})", arrays.join(", "))), &values).map(drop)
@@ -168,9 +193,9 @@ impl Postgres {
 
     /// Like [`Postgres::number`], but nothing in the schema can stand in for a function or an operator.
     fn in_catalogue(&mut self, what: &str) -> Result<u64> {
-        self.run("set search_path = pg_catalog")?;
+        self.run("set local search_path = pg_catalog")?;
         let number = self.number(what)?;
-        self.run("set search_path = quorate").map(|()| number)
+        self.run("set local search_path = quorate").map(|()| number)
     }
 }
 
@@ -205,19 +230,43 @@ impl Database for Postgres {
     }
 
     fn try_lock(&mut self) -> Result<bool> {
-        Ok(self.client.query_one("select pg_try_advisory_lock($1)", &[&LOCK])?.get(0))
+        // A pooler would pass the lock on to other clients, and a standby's keeps no writer away.
+        let lock = lock::take(&mut self.client, self.is_direct && !self.is_standby)?;
+        self.has_lock = lock == Lock::Held;
+        if lock == Lock::Busy { Ok(false) } else { self.identify_head().map(|()| true) }
+    }
+
+    fn lacks_lock(&self) -> bool {
+        !self.has_lock
     }
 
     fn begin(&mut self, access: Access) -> Result {
-        self.run(if access == Access::Write { "begin" } else { "begin isolation level repeatable read" })
+        let mode = match access {
+            Access::Write => "read committed",
+            Access::Read if self.is_standby => "repeatable read",
+            // `check` and past states need temporary tables, even for a role that is read-only by default.
+            Access::Read => "repeatable read, read write",
+        };
+        let planner = PLANNER.map(|name| format!("set local {name} = off;")).concat();
+        self.run(&format!(
+            "begin isolation level {mode}; set local search_path = quorate; set local row_security = off; {planner}"
+        ))
     }
 
     fn create(&mut self) -> Result {
         // With `if not exists`, even the schema's owner would need the right to make schemas.
-        if self.in_catalogue("count(*) from pg_namespace where nspname = 'quorate'")? == 0 {
-            self.run("create schema quorate")?;
-        }
-        self.run(&definitions(&DIALECT))
+        let has_schema = self.in_catalogue("count(*) from pg_namespace where nspname = 'quorate'")? > 0;
+        let schema = if has_schema { "" } else { "create schema quorate;" };
+        let made = self.client.batch_execute(&format!("{schema} {} {IDENTIFY_HEAD}", definitions(&DIALECT)));
+        // Without the lock, another writer can make the copy at the same time.
+        let taken = [SqlState::UNIQUE_VIOLATION, SqlState::DUPLICATE_SCHEMA, SqlState::DUPLICATE_TABLE];
+        made.map_err(|error| {
+            if error.code().is_some_and(|code| taken.contains(code)) {
+                Error::Overtaken
+            } else {
+                error.into()
+            }
+        })
     }
 
     fn check_definitions(&mut self) -> Result {
@@ -254,9 +303,8 @@ impl Database for Postgres {
     }
 
     fn select(&mut self, query: &str, values: &[Cell], each: &mut dyn FnMut(Row) -> bool) -> Result {
-        let (statement, values) = (self.prepare(query)?, values.iter().map(value).collect::<Vec<_>>());
-        let mut rows =
-            self.client.query_raw(&statement, values.iter().map(|value| &**value as &(dyn ToSql + Sync)))?;
+        let values: Vec<Value<'_>> = values.iter().map(value).collect();
+        let mut rows = self.client.query_typed_raw(query, borrowed(&values))?;
         while rows.next()?.as_ref().map(cells).transpose()?.is_some_and(&mut *each) {}
         Ok(())
     }

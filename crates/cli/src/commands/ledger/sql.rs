@@ -55,8 +55,9 @@ pub(crate) enum Sql {
 pub(crate) struct Db {
     /// The copy: a file of SQLite, or postgres://USER@HOST/DATABASE
     ///
-    /// The default is a private file for each ledger, in ~/.local/state/quorate/sql. PostgreSQL's
-    /// password comes from PGPASSWORD. For a server on another machine, add ?sslrootcert=FILE.
+    /// The default is a private file for each ledger, in ~/.local/state/quorate/sql. For PostgreSQL, the
+    /// settings of psql apply, such as PGPASSWORD and ~/.pgpass. For a server on another machine, add
+    /// ?sslrootcert=FILE.
     #[arg(long, env = "QUORATE_DB", hide_env_values = true, value_name = "FILE|URL")]
     db: Option<PathBuf>,
 }

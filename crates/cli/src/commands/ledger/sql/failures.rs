@@ -87,7 +87,12 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
         Error::Away(_) | Error::Overtaken => {
             (ErrorCode::Busy, format!("{location} is not available"), "check that the database runs, and try again".to_owned())
         }
-        Error::Denied(_) => (
+        Error::Refused(_) => (
+            ErrorCode::Io,
+            format!("there is no connection to {location}"),
+            "check the login (user, PGPASSWORD, ~/.pgpass, sslcert) and TLS (sslmode, sslrootcert); they mean what they do for psql".to_owned(),
+        ),
+        Error::Denied(_) | Error::ReadOnly(_) => (
             ErrorCode::Permissions,
             format!("this user lacks a right on {location}"),
             "who may only read needs a running `quorate sql follow`, or --offline; otherwise grant the right".to_owned(),
@@ -142,7 +147,7 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
             "the SQL is no query".to_owned(),
             "give one SELECT; to change the ledger, send a transaction: quorate kv put".to_owned(),
         ),
-        _ => (ErrorCode::Io, format!("{location} refuses the command"), "check the login, and any index or trigger that you have added".to_owned()),
+        _ => (ErrorCode::Io, format!("{location} refuses the command"), "check the database's log, and any index or trigger that you have added".to_owned()),
     };
     Failure::new(code).what(what).why(error.to_string()).fix(fix)
 }

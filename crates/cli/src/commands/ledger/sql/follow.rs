@@ -3,7 +3,7 @@
 use super::Db;
 use super::failures::{Stop, is_replaced, may_pass};
 use super::health::Health;
-use super::start::{RETRY_PAUSE, Source};
+use super::start::Source;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Steps;
@@ -13,7 +13,7 @@ use crate::watch::Outage;
 use clap::Args;
 use quorate_api::server::{self, Limits};
 use quorate_client::Client;
-use quorate_sql::{Follower, LedgerCopy, Location};
+use quorate_sql::{Error, Follower, LedgerCopy, Location};
 use quorate_system::wall_ms;
 use quorate_types::Seq;
 use serde::Serialize;
@@ -21,7 +21,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 use utoipa::ToSchema;
 
@@ -31,6 +31,9 @@ const MAX_PROBES: usize = 64;
 const CONFIRM_INTERVAL: Duration = Duration::from_secs(5);
 /// While it catches up, a follower commits only if it is full, or no block has come for this long.
 const IDLE: Duration = Duration::from_millis(100);
+/// The pause after a failure. It doubles until a write succeeds. A second follower also looks this often for its turn.
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 /// How long a follower may take to stop. Ending it at any moment is safe, but leaves SQLite's log behind.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
 
@@ -69,7 +72,11 @@ struct Service<'a> {
     metrics: Option<SocketAddr>,
     /// Heights that were the newest, each with the time by which it was.
     currents: mpsc::Receiver<(Seq, u64)>,
+    /// The time of our last confirmation, or of our start. A later one in the copy is another follower's.
+    confirmed_ms: u64,
+    pause: Duration,
     has_connected: bool,
+    has_followed: bool,
     was_current: bool,
 }
 
@@ -86,7 +93,10 @@ pub(super) fn run(context: &Context, asked: &Follow) -> Result {
             health,
             metrics,
             currents,
+            confirmed_ms: wall_ms(),
+            pause: FIRST_PAUSE,
             has_connected: false,
+            has_followed: false,
             was_current: false,
         };
         service.run().map_err(|stop| runtime.block_on(stop.explained(&client, &service.location)))
@@ -125,6 +135,14 @@ async fn ask_for_heights(client: Client, currents: mpsc::Sender<(Seq, u64)>) {
     }
 }
 
+/// Sleeps, unless the follower is to stop.
+fn rest(pause: Duration) {
+    let begun = Instant::now();
+    while begun.elapsed() < pause && !IS_STOPPING.load(Ordering::Relaxed) {
+        std::thread::sleep(IDLE);
+    }
+}
+
 impl Service<'_> {
     /// After any trouble with the database, even a lost answer to a commit, only the copy knows where it is.
     fn run(&mut self) -> Result<(), Stop> {
@@ -132,14 +150,35 @@ impl Service<'_> {
             let Err(stop) = self.attempt() else { break };
             let is_gone = matches!(stop, Stop::Ledger(_))
                 && self.source.runtime.block_on(is_replaced(self.source.client));
-            let Some(why) = stop.passing().filter(|_| self.has_connected && !is_gone) else {
+            // A server or a right that was never there is a mistake in the set-up.
+            let lacks_right = matches!(stop, Stop::Copy(Error::Denied(_)));
+            let is_set_up = if lacks_right { self.has_followed } else { self.has_connected };
+            let Some(why) = stop.passing().filter(|_| is_set_up && !is_gone) else {
                 return Err(stop);
             };
-            self.health.facts().restarts += 1;
-            self.hindered(format!("{why}; trying again every second"));
-            std::thread::sleep(RETRY_PAUSE);
+            self.failed(format!("{why}; trying again"));
+            rest(self.pause);
+            self.pause = LONGEST_PAUSE.min(2 * self.pause);
         }
         Ok(())
+    }
+
+    /// Notes a failure once, however often it recurs.
+    fn failed(&self, why: String) {
+        let mut facts = self.health.facts();
+        facts.restarts += 1;
+        facts.obstacle = None;
+        let is_new = facts.failure.replace(why.clone()).as_ref() != Some(&why);
+        drop(facts);
+        if is_new {
+            self.source.output.note(why);
+        }
+    }
+
+    /// Only a write shows that a failure has passed.
+    fn recovered(&mut self) {
+        self.health.facts().failure = None;
+        self.pause = FIRST_PAUSE;
     }
 
     /// Notes an obstacle once.
@@ -152,15 +191,18 @@ impl Service<'_> {
     fn attempt(&mut self) -> Result<(), Stop> {
         let mut copy = LedgerCopy::writer(&self.location, self.source.client.trust().ledger())?;
         self.has_connected = true;
-        while !copy.try_lock()? {
+        copy.head()?;
+        while !copy.try_lock(self.confirmed_ms, wall_ms())? {
             self.hindered("another follower writes to the copy; this one takes over when it ends".to_owned());
             self.currents.try_iter().for_each(drop);
             if IS_STOPPING.load(Ordering::Relaxed) {
                 return Ok(());
             }
-            std::thread::sleep(IDLE);
+            rest(FIRST_PAUSE);
         }
+        copy.try_write()?;
         let follower = self.source.follower(copy, self.from_checkpoint)?;
+        self.has_followed = true;
         self.source.output.note(format!(
             "following from block {} into {}",
             follower.height().next(),
@@ -198,6 +240,9 @@ impl Service<'_> {
             if !is_waiting {
                 follower.commit(&client.trust())?;
             }
+            if follower.committed() > first {
+                self.recovered();
+            }
             if follower.height() < wanted && !self.was_current {
                 steps.at(
                     "copying",
@@ -222,6 +267,8 @@ impl Service<'_> {
     }
 
     fn confirmed(&mut self, height: Seq, time_ms: u64) {
+        self.recovered();
+        self.confirmed_ms = time_ms;
         let mut facts = self.health.facts();
         (facts.obstacle, facts.height, facts.confirmed_ms) = (None, height.get(), time_ms);
         drop(facts);

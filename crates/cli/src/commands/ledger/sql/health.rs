@@ -19,6 +19,8 @@ const FRESH_MS: u64 = 30_000;
 pub(super) struct Facts {
     /// Why the follower is not following.
     pub(super) obstacle: Option<String>,
+    /// Why it has begun again, until it has written to the copy since.
+    pub(super) failure: Option<String>,
     pub(super) height: u64,
     pub(super) ledger_height: u64,
     pub(super) history_rows: u64,
@@ -30,7 +32,7 @@ pub(super) struct Facts {
 
 impl Facts {
     fn ready(&self, now_ms: u64) -> Result<(), String> {
-        match &self.obstacle {
+        match self.obstacle.as_ref().or(self.failure.as_ref()) {
             Some(why) => Err(why.clone()),
             None if now_ms.saturating_sub(self.confirmed_ms) <= FRESH_MS => Ok(()),
             None if now_ms.saturating_sub(self.active_ms) > FRESH_MS => {

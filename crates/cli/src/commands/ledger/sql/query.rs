@@ -25,6 +25,8 @@ use utoipa::ToSchema;
 /// How long a follower may take for its next commit, unless the user gives `--timeout`. At its start it
 /// reads the whole state.
 const FOLLOWER_PATIENCE: Duration = Duration::from_secs(120);
+/// How often a query catches up while other writers get there first. That happens where there is no lock.
+const RACES: usize = 5;
 const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 
 #[derive(Clone, Debug, Args)]
@@ -138,11 +140,15 @@ fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
         let location = db.location(ledger)?;
         let patience =
             if context.global.has_timeout_option { context.global.timeout } else { FOLLOWER_PATIENCE };
-        match reach(
-            &Source { runtime: &runtime, client: &client, output: context.output },
-            &location,
-            patience,
-        ) {
+        let source = Source { runtime: &runtime, client: &client, output: context.output };
+        let mut races = 1;
+        let reached = loop {
+            match reach(&source, &location, patience) {
+                Err(Stop::Copy(Error::Overtaken)) if races < RACES => races += 1,
+                done => break done,
+            }
+        };
+        match reached {
             Ok(()) => Ok((ledger, location)),
             Err(stop) => Err(runtime.block_on(stop.explained(&client, &location))),
         }
@@ -162,7 +168,7 @@ fn reach(source: &Source<'_>, location: &Location, patience: Duration) -> Result
         let height = copy.head()?.map(|head| head.height);
         if height >= Some(wanted) {
             return Ok(());
-        } else if copy.try_lock()? {
+        } else if copy.try_lock(0, quorate_system::wall_ms())? {
             break;
         } else if height != seen {
             (seen, since) = (height, Instant::now());
@@ -177,6 +183,7 @@ fn reach(source: &Source<'_>, location: &Location, patience: Duration) -> Result
         std::thread::sleep(LOOK_INTERVAL);
     }
     drop(steps);
+    let lacks_lock = copy.lacks_lock();
     let (mut follower, mut steps) = (source.follower(copy, false)?, Steps::new(output));
     let (first, mut blocks) = (follower.height(), source.blocks(&follower));
     while follower.committed() < wanted {
@@ -190,7 +197,8 @@ fn reach(source: &Source<'_>, location: &Location, patience: Duration) -> Result
         }
         steps.at("copying", "blocks", follower.height().get() - first.get(), wanted.get() - first.get());
     }
-    Ok(follower.confirm(asked_ms)?)
+    // The next query would take the confirmation for that of a follower, and wait.
+    if lacks_lock { Ok(()) } else { Ok(follower.confirm(asked_ms)?) }
 }
 
 /// A JSON object would lose one of two columns with the same name.

@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
-/// How long to wait for gateways or a database that have failed.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How long to wait for gateways that have failed.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Gateways replace the state of a checkpoint with the next, which ends a download.
 const DOWNLOADS: usize = 3;
 /// How many verified blocks wait for the follower.
