@@ -14,6 +14,18 @@ install_postgres() {
   rm $setting
 }
 
+# Installs Debian's PgBouncer, but starts no service, neither now nor at the next boot.
+install_pgbouncer() (
+  [ ! -x /usr/sbin/pgbouncer ] || return 0
+  policy=/usr/sbin/policy-rc.d
+  if [ ! -e $policy ]; then
+    trap 'rm $policy' EXIT
+    install -m 755 <(printf '#!/bin/sh\nexit 101\n') $policy
+  fi
+  apt_install pgbouncer
+  update-rc.d pgbouncer disable
+)
+
 # from_conda PACKAGE VERSION PROGRAM
 from_conda() {
   [ ! -x "$dir/$1-$2/bin/$3" ] || return 0

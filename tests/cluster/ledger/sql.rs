@@ -5,7 +5,9 @@ mod crashes;
 mod edits;
 mod guides;
 mod limits;
+mod settings;
 mod stops;
+mod upkeep;
 
 use crate::tools::commands::check;
 use serde_json::Value;

@@ -1,7 +1,9 @@
-//! Runs a PostgreSQL server of the test's own.
+//! Runs a PostgreSQL server of the test's own, a standby of it, and a pooler.
 
-use crate::harness::{TIME_LIMIT, pause};
+use crate::harness::{TIME_LIMIT, pause, until};
 use crate::needs::skip;
+use crate::process::Process;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
@@ -10,6 +12,11 @@ use std::time::Instant;
 /// gets a small disk. The kernel stops it if the test's thread dies.
 const LAUNCH: &str = "mount -t tmpfs -o size=8m,mode=700 small small && exec unshare --map-user=1000 \
                       --map-group=1000 setpriv --pdeathsig QUIT \"$@\"";
+
+/// Where Debian installs it.
+const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
+/// The number of the pooler's socket, which lies beside the server's.
+pub const POOLER_PORT: &str = "6432";
 
 /// The superuser is `admin`. The role `app` owns each database.
 pub struct Postgres {
@@ -30,9 +37,7 @@ impl Postgres {
             skip("it needs the package postgresql");
             return None;
         };
-        let options = options.iter().map(|option| format!("--{option}")).collect();
-        let mut postgres = Self { dir: tempfile::tempdir().unwrap(), programs, options, server: None };
-        std::fs::create_dir(postgres.dir.path().join("small")).unwrap();
+        let mut postgres = Self::new(programs, options);
         let made = postgres
             .program("initdb")
             .args("-D data -U admin -E UTF8 --no-locale --no-sync -A trust".split(' '))
@@ -41,6 +46,50 @@ impl Postgres {
         postgres.run();
         postgres.sql("admin", "postgres", "create role app login");
         Some(postgres)
+    }
+
+    fn new(programs: PathBuf, options: &[&str]) -> Self {
+        let options = options.iter().map(|option| format!("--{option}")).collect();
+        let postgres = Self { dir: tempfile::tempdir().unwrap(), programs, options, server: None };
+        std::fs::create_dir(postgres.dir.path().join("small")).unwrap();
+        postgres
+    }
+
+    /// Starts a hot standby that streams from this server.
+    pub fn standby(&self, options: &[&str]) -> Self {
+        let mut standby = Self::new(self.programs.clone(), options);
+        let mut command = standby.program("pg_basebackup");
+        command.args(
+            "-D data -U admin --write-recovery-conf --checkpoint=fast --no-sync --no-manifest".split(' '),
+        );
+        let made = command.args(["-p", self.port(), "-h"]).arg(self.dir.path()).output().unwrap();
+        assert!(made.status.success(), "{made:?}");
+        standby.run();
+        standby
+    }
+
+    /// Starts PgBouncer in transaction mode, with one session of `app` for each database. Returns `None`, and
+    /// skips the test, on a machine without it.
+    pub fn pooler(&self) -> Option<Process> {
+        if !Path::new(PGBOUNCER).exists() {
+            skip("it needs the package pgbouncer");
+            return None;
+        }
+        let (dir, port) = (self.dir.path().display(), self.port());
+        let settings = format!(
+            "[databases]\n* = host={dir} port={port}\n[pgbouncer]\nunix_socket_dir = {dir}\nlisten_port = {POOLER_PORT}\n\
+             auth_type = trust\nauth_file = users\npool_mode = transaction\ndefault_pool_size = 1\n"
+        );
+        std::fs::write(self.dir.path().join("pooler.ini"), settings).unwrap();
+        std::fs::write(self.dir.path().join("users"), "\"app\" \"\"\n").unwrap();
+        let pooler = Process(self.program(PGBOUNCER).args(["--quiet", "pooler.ini"]).spawn().unwrap());
+        let socket = self.dir.path().join(format!(".s.PGSQL.{POOLER_PORT}"));
+        until("the pooler listens", || UnixStream::connect(&socket).is_ok());
+        Some(pooler)
+    }
+
+    fn port(&self) -> &str {
+        self.options.iter().find_map(|option| option.strip_prefix("--port=")).unwrap_or("5432")
     }
 
     fn program(&self, name: &str) -> Command {
@@ -85,7 +134,8 @@ impl Postgres {
         let mut command = Command::new(self.programs.join("psql"));
         command
             .args(["-XAtq", "-v", "ON_ERROR_STOP=1", "-U", user, "-d", database, "-c", sql, "-h"])
-            .arg(self.dir.path());
+            .arg(self.dir.path())
+            .args(["-p", self.port()]);
         command.env_clear().env("PGOPTIONS", "-c search_path=quorate,public -c client_min_messages=error");
         command
     }

@@ -43,7 +43,7 @@ async fn load(net: &Net<'_>, stop: &AtomicBool) {
     }
 }
 
-/// Passes on connections from the socket in `from` to that in `to`. Every third commit reaches the
+/// Passes on connections from the socket in `from` to that in `to`. Every third commit of rows reaches the
 /// server, but its answer closes the connection. Returns the number of such losses so far.
 fn lose_commits(from: &Path, to: &Path) -> Arc<AtomicUsize> {
     let (listener, to) = (UnixListener::bind(from.join(SOCKET)).unwrap(), to.join(SOCKET));
@@ -56,9 +56,11 @@ fn lose_commits(from: &Path, to: &Path) -> Arc<AtomicUsize> {
             std::thread::spawn(move || {
                 std::io::copy(&mut requests, &mut forward).and(forward.shutdown(Shutdown::Both))
             });
-            let (mut buffer, mut commits) = (vec![0; 1 << 16], 0);
+            let (mut buffer, mut commits, mut has_rows) = (vec![0; 1 << 16], 0, false);
             while let Ok(length @ 1..) = server.read(&mut buffer) {
-                commits += buffer[..length].windows(7).filter(|bytes| bytes == b"COMMIT\0").count();
+                let has = |tag: &[u8]| buffer[..length].windows(tag.len()).any(|bytes| bytes == tag);
+                has_rows |= has(b"INSERT 0 ");
+                commits += usize::from(has(b"COMMIT\0") && std::mem::take(&mut has_rows));
                 if commits >= 3 {
                     counted.fetch_add(1, Ordering::Relaxed);
                     break;

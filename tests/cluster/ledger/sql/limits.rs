@@ -4,7 +4,7 @@ use super::{Db, ONE_MEMBER, postgres};
 use crate::operate::proposals::has;
 use std::io::Write;
 use std::process::Command;
-use support::harness::Place;
+use support::harness::{Place, until};
 use support::postgres::url;
 
 #[test]
@@ -155,8 +155,6 @@ fn a_foreign_database_stays_as_it_is() {
         &["no URL of PostgreSQL"],
     );
 
-    has(&net.fail(&["sql", "follow", "--db", "host=localhost dbname=a"], 1).to_string(), &["not as a URL"]);
-
     // A server elsewhere needs TLS and a password.
     postgres.create("guarded", "");
     postgres.sql("admin", "postgres", "alter role app password 'secret'");
@@ -181,7 +179,7 @@ fn a_foreign_database_stays_as_it_is() {
         ("secret", "sslrootcert=../ca.pem", ""),
         ("guessed", "sslrootcert=../ca.pem", "password authentication failed"),
         ("secret", "sslrootcert=../other/ca.pem", "invalid peer certificate"),
-        ("secret", "sslmode=require", "sslrootcert=FILE"),
+        ("secret", "sslmode=verify-full", "sslrootcert=FILE"),
     ] {
         let db = format!("postgres://app@{}/guarded?{parameters}", place.address);
         let output = net
@@ -239,9 +237,11 @@ fn a_full_disk_leaves_a_copy_that_passes_its_check() {
     let mut filler = std::fs::File::create(small.join("filler")).unwrap();
     while filler.write_all(&[0; 4_096]).is_ok() {}
     net.json(&["kv", "put", "again", "--file", "large"]);
-    has(&db.follow(&[]).ends(1), &["is full", "No space left", "free space"]);
+    has(&db.fail(&["query", "select 1"], 1), &["is full", "No space left", "free space"]);
+    let _follower = db.follow(&[]).says("No space left");
     assert_eq!(db.json(&["check", "--replay"])["height"], height);
     filler.set_len(0).unwrap();
+    until("the follower goes on", || db.number("height from head") > height);
     assert_eq!(db.rows("select key from state").len(), 2);
     db.json(&["check", "--replay"]);
 }
