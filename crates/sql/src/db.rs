@@ -90,8 +90,8 @@ pub(crate) trait Database: Send {
     fn begin(&mut self, access: Access) -> Result;
     /// Makes the tables and views.
     fn create(&mut self) -> Result;
-    /// Fails unless the tables and views are defined as [`Database::create`] defines them, and show what
-    /// they hold.
+    /// Fails unless the tables and views are defined as [`Database::create`] defines them, and all else in
+    /// the database is known to change neither their rows nor an answer.
     fn check_definitions(&mut self) -> Result;
     fn run(&mut self, statements: &str) -> Result;
     /// Returns the number of changed rows. `$1`, `$2` and so on must first occur in this order, and no

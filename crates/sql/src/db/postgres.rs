@@ -1,14 +1,15 @@
 //! A copy in the schema `quorate` of a PostgreSQL database.
 
 mod ask;
+mod definitions;
 mod url;
 
 pub(super) use url::Url;
 
 use super::{Access, Database};
 use crate::cell::{Cell, Row};
-use crate::error::{Error, Result, wrong};
-use crate::layout::{Dialect, Kind, RELATIONS, Table, definitions};
+use crate::error::{Error, Result};
+use crate::layout::{Dialect, Kind, Table, definitions};
 use crate::query::Page;
 use postgres::fallible_iterator::FallibleIterator;
 use postgres::types::{ToSql, Type};
@@ -37,17 +38,6 @@ const OLDEST_SERVER: u64 = 14;
 /// Our own statements all go by an index. Statistics that lag behind a growing table would have each of
 /// them read the whole table.
 const PLANNER: [&str; 4] = ["enable_seqscan", "enable_hashjoin", "enable_mergejoin", "jit"];
-
-/// All that decides which rows and values a table or view shows.
-const DESCRIPTION: &str = "
-    select concat_ws(' ', relkind, relrowsecurity, exists (select from pg_inherits where inhparent = c.oid),
-        case when relkind = 'v' then pg_get_viewdef(c.oid) end,
-        (select pg_get_constraintdef(oid) from pg_constraint where conrelid = c.oid and contype = 'p'),
-        (select string_agg(concat_ws(' ', attname, atttypid, atttypmod, attcollation, attnotnull, attgenerated,
-                pg_get_expr(adbin, adrelid)), ', ' order by attnum)
-            from pg_attribute left join pg_attrdef on (adrelid, adnum) = (attrelid, attnum)
-            where attrelid = c.oid and attnum > 0 and not attisdropped))
-    from pg_class c where c.oid = to_regclass($1)";
 
 pub(super) struct Postgres {
     client: Client,
@@ -157,11 +147,6 @@ impl Postgres {
         self.execute(&statement(&format!("unnest({})", arrays.join(", "))), &values).map(drop)
     }
 
-    fn descriptions(&mut self) -> Result<Vec<Vec<Row>>> {
-        let db = self as &mut dyn Database;
-        RELATIONS.iter().map(|name| db.rows(DESCRIPTION, &[Cell::Text((*name).to_owned())])).collect()
-    }
-
     fn number(&mut self, what: &str) -> Result<u64> {
         (self as &mut dyn Database).number(what)
     }
@@ -189,19 +174,7 @@ impl Database for Postgres {
     fn has_head(&mut self) -> Result<bool> {
         let columns = "count(*) from pg_attribute join pg_class c on c.oid = attrelid
             where c.oid = to_regclass('quorate.head') and relkind = 'r' and attname in ('layout', 'ledger')";
-        if self.in_catalogue(columns)? != 2 {
-            return Ok(false);
-        }
-        // One that fits its arguments better than the server's own would run in its place, here and in queries.
-        let overloads = "(select count(*) from pg_proc where pronamespace = 'quorate'::regnamespace)
-            + (select count(*) from pg_operator where oprnamespace = 'quorate'::regnamespace)";
-        match self.in_catalogue(overloads)? {
-            0 => Ok(true),
-            _ => Err(wrong(
-                "the schema quorate",
-                "it has a function or an operator, which belongs in another schema",
-            )),
-        }
+        Ok(self.in_catalogue(columns)? == 2)
     }
 
     fn try_lock(&mut self) -> Result<bool> {
@@ -221,28 +194,7 @@ impl Database for Postgres {
     }
 
     fn check_definitions(&mut self) -> Result {
-        // The server rewrites a definition, so only the same server can say what ours looks like.
-        self.run(&format!("savepoint model; set local search_path = pg_temp; {}", definitions(&DIALECT)))?;
-        let model = self.descriptions()?;
-        self.run("rollback to model")?;
-        let found = self.descriptions()?;
-        if let Some(at) = (0..RELATIONS.len()).find(|at| found[*at] != model[*at]) {
-            return Err(wrong(RELATIONS[at], "its definition was changed"));
-        }
-        // The server stores these columns, and does not compute them when it reads.
-        for (table, column, expected) in [
-            ("blocks", "time", "to_timestamp(time_ms / 1000.0)".to_owned()),
-            ("history", "json", parsed("is_json", "value")),
-            ("entries", "json", parsed("is_json", "value")),
-            ("transactions", "request", parsed("request_is_json", "request_text")),
-            ("transactions", "output", parsed("output_is_json", "output_text")),
-        ] {
-            if self.number(&format!("count(*) from {table} where {column} is distinct from {expected}"))? > 0
-            {
-                return Err(wrong(table, format!("the column {column} was changed")));
-            }
-        }
-        Ok(())
+        definitions::check(self)
     }
 
     fn run(&mut self, statements: &str) -> Result {

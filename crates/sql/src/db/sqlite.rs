@@ -1,9 +1,11 @@
 //! A copy in a file of SQLite.
 
+mod definitions;
+
 use super::{Access, Database, PAGE_BYTES, PAGE_ROWS};
 use crate::cell::{Cell, Row};
 use crate::error::{Error, Result, wrong};
-use crate::layout::{Dialect, RELATIONS, Table, definitions};
+use crate::layout::{Dialect, Table, definitions};
 use crate::query::Page;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::keys::owner_only;
@@ -158,11 +160,6 @@ impl Sqlite {
         let mut statement = self.connection.prepare_cached(statement)?;
         Ok(rows.iter().try_for_each(|row| statement.execute(params_from_iter(row)).map(drop))?)
     }
-
-    fn definition(&mut self, name: &str) -> Result<Vec<Row>> {
-        (self as &mut dyn Database)
-            .rows("select type, sql from sqlite_schema where name = $1", &[Cell::Text(name.to_owned())])
-    }
 }
 
 impl Database for Sqlite {
@@ -200,20 +197,7 @@ impl Database for Sqlite {
     }
 
     fn check_definitions(&mut self) -> Result {
-        let mut model = Self::temporary()?;
-        model.create()?;
-        for name in RELATIONS {
-            if self.definition(name)? != model.definition(name)? {
-                return Err(wrong(name, "its definition was changed"));
-            }
-        }
-        let shadows = "count(*) from sqlite_schema where lower(name) in ('json_each', 'json_tree', 'jsonb_each', 'jsonb_tree')";
-        if (self as &mut dyn Database).number(shadows)? > 0 {
-            return Err(wrong("the file", "a table has the name of one of SQLite's functions for JSON"));
-        }
-        // A query may take its answer from an index alone.
-        let verdict: String = self.connection.query_row("pragma integrity_check(1)", [], |row| row.get(0))?;
-        if verdict == "ok" { Ok(()) } else { Err(wrong("the file", verdict)) }
+        definitions::check(self)
     }
 
     fn run(&mut self, statements: &str) -> Result {
