@@ -1,6 +1,8 @@
 //! Proves a copy against the genesis, in one snapshot.
 
 mod blocks;
+mod history;
+mod lives;
 mod state;
 mod topics;
 
@@ -14,6 +16,8 @@ use crate::scratch::Scratch;
 use quorate_proof::TrustRoot;
 use quorate_types::{Header, Seq};
 
+type Progress<'a> = &'a mut dyn FnMut(&'static str, u64, u64);
+
 /// What a check has proven.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -24,7 +28,7 @@ pub struct Report {
     pub header: Header,
     /// The rows of `state`.
     pub keys: u64,
-    /// The rows of `history`. Only a replay proves those that have ended.
+    /// The rows of `history`. Only a replay proves the past ones of other applications than `kv`.
     pub history: u64,
     /// The rows of `transactions`.
     pub transactions: u64,
@@ -37,9 +41,9 @@ pub struct Report {
 }
 
 impl LedgerCopy {
-    /// Proves the copy. With `replay`, it also executes all blocks again, which proves the past values,
-    /// and which transaction has written each. `progress` gets the name of the table that is being read,
-    /// the number of rows so far, and that of all.
+    /// Proves the copy. With `replay`, it also executes all blocks again, which proves the past values of
+    /// other applications than `kv`, and which transaction has written each. `progress` gets the name of the
+    /// table that is being read, the number of rows so far, and that of all.
     ///
     /// # Errors
     /// [`Error::Wrong`] names the first table that is wrong. A copy that does not begin with block 1
@@ -55,7 +59,6 @@ impl LedgerCopy {
         let trust = &head.extend(trust)?;
         let header = self.last_header(&head, trust)?;
         let tree = self.tree(&Scratch::new().1, &header, &mut |done, all| progress("leaves", done, all))?;
-        let history = state::check_history(&mut *self.db, &head, progress)?;
         let keys = state::check_current(&mut *self.db, &tree, &head, progress)?;
         state::check_names(&mut *self.db, &tree, trust.genesis())?;
 
@@ -66,7 +69,9 @@ impl LedgerCopy {
             );
         }
         let mut chain = blocks::Chain::begin(&mut *self.db, &head, trust)?;
+        let mut history = history::History::begin(&mut *self.db, &head, progress)?;
         while let Some(block) = chain.next(&mut *self.db)? {
+            history.block(&mut *self.db, &block)?;
             progress(
                 "blocks",
                 block.header.height.get() - head.base.get(),
@@ -75,6 +80,7 @@ impl LedgerCopy {
             twin.iter_mut().try_for_each(|twin| twin.add(block.clone(), trust))?;
         }
         let (transactions, entries, topics) = chain.finish(&mut *self.db, &header)?;
+        let history = history.finish(&mut *self.db)?;
         let (incomplete_topics, first_incomplete) = topics.compare(&tree)?;
 
         if let Some(mut twin) = twin {

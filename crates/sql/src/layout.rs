@@ -18,7 +18,7 @@ pub(crate) struct Table {
     pub(crate) name: &'static str,
     pub(crate) columns: &'static [(&'static str, Kind)],
     /// What a row changes in an older one with its key.
-    on_conflict: Option<&'static str>,
+    pub(crate) on_conflict: Option<&'static str>,
 }
 
 impl Table {

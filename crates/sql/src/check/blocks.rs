@@ -48,9 +48,15 @@ impl<'a> Chain<'a> {
         }
         if head.base != Seq::ZERO {
             chain.last = chain.header(db)?.ok_or_else(|| wrong(BLOCKS.name, "the base is missing"))?.0;
+            let mut topic = Vec::new();
             while chain.entries.peek(db)?.is_some_and(|row| row[1] == Cell::Null) {
                 let entry = chain.entries.peek(db)?.and_then(|row| Entry::from_row(row));
-                chain.entry(db, &entry.ok_or_else(|| wrong(ENTRIES.name, "a row is malformed"))?, None)?;
+                let entry = entry.ok_or_else(|| wrong(ENTRIES.name, "a row is malformed"))?;
+                if entry.topic < topic {
+                    return Err(wrong(ENTRIES.name, "those of the base are out of order"));
+                }
+                chain.entry(db, &entry, None)?;
+                topic = entry.topic;
             }
         }
         Ok(chain)

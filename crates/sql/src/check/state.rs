@@ -1,51 +1,15 @@
 //! Checks the tables that follow from the state: the current rows of `history`, and `names`.
 
-use super::same;
-use crate::cell::{self, Cell, Row};
+use super::{Progress, same};
+use crate::cell::{Cell, Row};
 use crate::copy::Head;
 use crate::db::{Database, Scan};
 use crate::error::{Result, wrong};
 use crate::layout::{HISTORY, NAMES};
-use crate::rows::{self, EXPIRES, Record, UNTIL};
+use crate::rows::{self, Record};
 use quorate_ledger::tree::Tree;
 use quorate_types::Genesis;
 use std::collections::HashMap;
-
-type Progress<'a> = &'a mut dyn FnMut(&'static str, u64, u64);
-
-/// Checks that each row of `history` has the form that a follower gives it. Returns their number.
-pub(super) fn check_history(
-    db: &mut (dyn Database + 'static),
-    head: &Head,
-    progress: Progress<'_>,
-) -> Result<u64> {
-    let (mut scan, mut seq, all) = (Scan::of(&HISTORY), 0, db.number("max(seq) from history")?);
-    let (base, last) = (head.base.get(), head.height.get());
-    while let Some(row) = scan.next(db)? {
-        seq += 1;
-        let mut expected: Row = [&[seq.into()], &row[1..=UNTIL]].concat();
-        for name in [&row[4..], &row[6..]] {
-            expected.extend(cell::name(cell::joined(name).unwrap_or_default()));
-        }
-        expected
-            .extend(cell::value(cell::joined(&row[8..])).into_iter().chain([row[EXPIRES].unsigned().into()]));
-        same(&HISTORY, Some(&row), Some(&expected))?;
-        let is_placed = row[1].unsigned().is_some_and(|height| {
-            let has_ended_since = row[UNTIL].unsigned().is_some_and(|until| (height..=last).contains(&until));
-            (base..=last).contains(&height)
-                && (height == base) == (row[2] == Cell::Null)
-                && (row[UNTIL] == Cell::Null || has_ended_since)
-        });
-        if !is_placed {
-            return Err(wrong(
-                HISTORY.name,
-                format!("the row with seq {seq} lies outside the copy's blocks"),
-            ));
-        }
-        progress(HISTORY.name, seq, all);
-    }
-    Ok(seq)
-}
 
 /// Checks that the current rows are exactly the decoded leaves. Returns how many of them `state` shows.
 pub(super) fn check_current(

@@ -6,32 +6,45 @@ use crate::operate::proposals::has;
 use support::harness::Place;
 
 /// Each table, a row of it, and the columns that only a replay proves there.
-const ROWS: [(&str, &str, &str); 8] = [
+const ROWS: [(&str, &str, &str); 9] = [
     ("head", "true", ""),
     ("blocks", "height = (select height from head)", ""),
     ("transactions", "app = 'count'", ""),
     ("history", "value = '{\"n\":2}'", ""),
-    ("history", "value = '{\"n\":1}'", "app key value expires_ms height pos until"),
+    ("history", "value = '{\"n\":1}'", ""),
+    ("history", "app = 'count' and until is not null", "value_bytes"),
     ("entries", "number = 0", ""),
     ("names", "name = 'client'", ""),
     ("leaves", "seq = (select seq from state where key = 'a')", ""),
 ];
-/// The columns that nothing proves, and those that the database computes.
-const OTHERS: [&str; 5] = ["confirmed_ms", "time", "json", "request", "output"];
+/// The columns that the database computes.
+const COMPUTED: [&str; 4] = ["time", "json", "request", "output"];
+
+/// The names and types of the columns that a follower writes.
+pub(super) fn columns(db: &Db<'_>, table: &str) -> Vec<(String, String)> {
+    let columns = db.sql(&match db.is_file() {
+        true => format!("select name, lower(type) from pragma_table_xinfo('{table}')"),
+        false => format!(
+            "select column_name, data_type from information_schema.columns where table_name = '{table}'
+             order by ordinal_position"
+        ),
+    });
+    let pairs = columns.lines().map(|line| line.split_once('|').unwrap());
+    pairs
+        .filter(|(name, _)| !COMPUTED.contains(name))
+        .map(|(name, kind)| (name.to_owned(), kind.to_owned()))
+        .collect()
+}
 
 /// Each edit with the table that it changes, and whether only a replay finds it.
 fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
     let mut edits = Vec::new();
     for (table, row, replayed) in ROWS {
-        let columns = db.sql(&match db.is_file() {
-            true => format!("select name, lower(type) from pragma_table_xinfo('{table}')"),
-            false => format!(
-                "select column_name, data_type from information_schema.columns where table_name = '{table}'"
-            ),
-        });
-        for (name, kind) in columns.lines().map(|line| line.split_once('|').unwrap()) {
+        for (name, kind) in columns(db, table) {
+            let (name, kind) = (name.as_str(), kind.as_str());
             let value = match kind {
-                _ if OTHERS.contains(&name) => continue,
+                // Nothing proves it.
+                _ if name == "confirmed_ms" => continue,
                 "text" => "'{\"n\":3}'".to_owned(),
                 "blob" => {
                     format!("coalesce(cast(substr({name}, 1, length({name}) - 1) || x'77' as blob), x'77')")
@@ -84,11 +97,11 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
     edits.extend(others.map(|(edit, table)| (edit.to_owned(), table, false)));
     let past = "insert into history (seq, app, key, value, height, pos, until, is_json)
                 select max(seq) + 1, 'kv', 'new', 'x', max(height), 0, max(height), 0 from history";
-    edits.push((past.to_owned(), "history", true));
+    edits.push((past.to_owned(), "history", false));
     let own = match db.is_file() {
         true => [
             ("update history set key_bytes = cast(key_bytes as text)", "key_bytes"),
-            ("create virtual table json_each using fts5(value)", "functions for JSON"),
+            ("create virtual table json_each using fts5(value)", "json_each"),
             (
                 "pragma writable_schema = on; update sqlite_schema set sql = replace(sql, 'then value', 'then key') where name = 'history'",
                 "history",
@@ -101,9 +114,12 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
         false => [
             (
                 "create function concat_ws(text, \"char\", bool, bool, text, text, text) returns text return ''",
-                "a function",
+                "function quorate.concat_ws",
             ),
-            ("create operator = (leftarg = text, rightarg = name, function = textnename)", "an operator"),
+            (
+                "create operator = (leftarg = text, rightarg = name, function = textnename)",
+                "operator quorate.=",
+            ),
             ("alter table history alter json drop expression; update history set json = '1'", "history"),
             ("create table more () inherits (history)", "history"),
         ],
@@ -123,6 +139,7 @@ fn every_edit_is_found() {
         "topic append log 1",
         r#"kv put a {"n":2}"#,
         "contract call count {}",
+        "contract call count a",
         "topic append log 2",
         "kv put b 1",
     ] {

@@ -128,9 +128,10 @@ fn text(checked: &Checked, report: &Report, compared: Result<(), String>) -> Str
         ),
         match (checked.replayed, base) {
             (true, _) => format!("PASS  executing all blocks gives the {history} rows of history"),
-            (false, 0) => "SKIP  past values, and who wrote them: add --replay".to_owned(),
+            (false, 0) => "SKIP  past values outside kv, and who wrote them: add --replay".to_owned(),
             (false, _) => {
-                "SKIP  past values, and who wrote them: only a copy from block 1 can be replayed".to_owned()
+                let why = "only a copy from block 1 can be replayed";
+                format!("SKIP  past values of the base and outside kv, and who wrote them: {why}")
             }
         },
         match (compared, checked.blocks_behind) {
