@@ -3,6 +3,7 @@
 mod bundles_for_released_clients;
 mod contracts_for_released_clients;
 mod migration;
+mod old_copies;
 mod old_installation;
 mod pairs;
 pub(crate) mod released_clients;

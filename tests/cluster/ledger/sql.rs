@@ -5,6 +5,7 @@ mod crashes;
 mod edits;
 mod guides;
 mod limits;
+mod random_edits;
 mod stops;
 
 use crate::tools::commands::check;

@@ -1,0 +1,41 @@
+//! Tests that the SQL copies of the last release pass their check, and go on.
+
+use super::upgrades::{OLD, old_rules, program};
+use crate::ledger::sql::{Db, postgres};
+use support::harness::{Place, until};
+
+/// Releases with earlier rules have no SQL copy.
+const RULES_WITH_SQL: u32 = 7;
+
+#[test]
+#[ignore = "needs QUORATE_OLD"]
+fn copies_of_a_release_pass_their_check_and_go_on() {
+    if old_rules() < RULES_WITH_SQL {
+        return;
+    }
+    let Some(postgres) = postgres(&[]) else { return };
+    // The copy of the pruned ledger begins late.
+    for (format, name) in [("format-1", "whole"), ("format-1", "pruned"), ("rules-6", "contracts")] {
+        let place = Place::new();
+        let net = place.unpacked(format, name);
+        let nodes = if net.dir().join("node3").exists() { "0,1,2,3" } else { "0" };
+        net.succeed(&["testnet", "up", "--detach", "--only", nodes]);
+        until("all vote", || net.status().0);
+        for db in Db::both(&net, &postgres, name) {
+            let put = |value: &str| net.json(&["kv", "put", "copied", value, "--ttl", "1h"]);
+            put("by the release");
+            let mut old = place.command_of(
+                &program(OLD),
+                &["--timeout", "60s", "sql", "query", "select 1", "--db", &db.url],
+            );
+            let output = old.current_dir(net.dir()).output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+            let check: &[&str] = if name == "pruned" { &["check"] } else { &["check", "--replay"] };
+            assert_eq!(db.json(check)["base"] == 0, name != "pruned");
+            put("by this program");
+            let answer = db.json(&["query", "select value from state where key = 'copied'"]);
+            assert_eq!(answer["rows"][0]["value"], "by this program");
+            db.json(check);
+        }
+    }
+}
