@@ -6,6 +6,7 @@ mod crashes;
 mod edits;
 mod guides;
 mod limits;
+mod random_edits;
 mod settings;
 mod stops;
 mod upkeep;
