@@ -3,7 +3,7 @@
 use crate::cell::{Cell, Row};
 use crate::db::{Access, Database, Location, Scan};
 use crate::error::{Error, Result, wrong};
-use crate::layout::{self, BLOCKS, HEAD, LEAVES};
+use crate::layout::{self, BLOCKS, HEAD, LEAVES, Layout};
 use crate::rows;
 use quorate_ledger::genesis_header;
 use quorate_ledger::tree::{Tree, TreeBuilder};
@@ -12,6 +12,8 @@ use quorate_types::{BlockCertificate, Handover, Header, LedgerId, LedgerTime, Se
 
 /// How many bytes of leaves go into a tree at once.
 const STEP_BYTES: usize = 256 << 10;
+/// How long a confirmation shows that a follower runs. It confirms every five seconds.
+const FOLLOWED_MS: u64 = 15_000;
 
 /// A connection to the database that holds the copy of one ledger, or is to hold it.
 pub struct LedgerCopy {
@@ -32,9 +34,15 @@ pub struct Head {
     /// When a follower last knew the copy to be current, by its own clock.
     pub confirmed_ms: Option<u64>,
     pub(crate) handovers: Vec<Handover>,
+    pub(crate) layout: Layout,
 }
 
 impl Head {
+    /// Whether the view `activity` shows who has given a key its lifetime.
+    pub fn shows_lifetimes(&self) -> bool {
+        self.layout != Layout::First
+    }
+
     pub(crate) fn first_row(header: &Header, handovers: &[Handover]) -> Row {
         let (height, ledger) = (Cell::from(header.height.get()), Cell::Text(header.ledger.to_string()));
         let handovers = Cell::Bytes(quorate_codec::encode(&handovers.to_vec()));
@@ -56,6 +64,7 @@ impl Head {
             base: Seq::new(row[4].unsigned()?),
             confirmed_ms: row[5].unsigned(),
             handovers: quorate_codec::decode(row[6].bytes()?).ok()?,
+            layout: Layout::of(row[0].int()?)?,
         })
     }
 
@@ -92,22 +101,48 @@ impl LedgerCopy {
     /// Opens the copy of `ledger` for a follower. Makes an empty file if there is none.
     ///
     /// # Errors
-    /// If the database cannot be reached, or holds something else. It then stays as it was.
+    /// If the database cannot be reached.
     pub fn writer(location: &Location, ledger: LedgerId) -> Result<Self> {
-        let mut copy = Self::of(location.open(Access::Write)?, ledger);
-        copy.head().map(|_| copy)
+        Ok(Self::of(location.open(Access::Write)?, ledger))
     }
 
     pub(crate) fn of(db: Box<dyn Database>, ledger: impl Into<Option<LedgerId>>) -> Self {
         Self { db, ledger: ledger.into() }
     }
 
-    /// Tries to become the copy's only follower, until this value is dropped.
+    /// Tries to become the copy's only follower, until this value is dropped. Call [`LedgerCopy::head`] first, so
+    /// that a database that holds something else stays as it was.
+    ///
+    /// Where no lock can be had, it yields to a follower that has confirmed the copy lately, and after `since_ms`.
     ///
     /// # Errors
     /// If the database fails.
-    pub fn try_lock(&mut self) -> Result<bool> {
-        self.db.try_lock()
+    pub fn try_lock(&mut self, since_ms: u64, now_ms: u64) -> Result<bool> {
+        let is_free = self.db.try_lock()?;
+        if !is_free || !self.lacks_lock() {
+            return Ok(is_free);
+        }
+        let confirmed = self.head()?.and_then(|head| head.confirmed_ms);
+        Ok(confirmed.is_none_or(|time_ms| time_ms <= since_ms || time_ms.abs_diff(now_ms) > FOLLOWED_MS))
+    }
+
+    /// Whether [`LedgerCopy::try_lock`] has succeeded without a lock. Other writers then take each
+    /// [`Follower::confirm`](crate::Follower::confirm) for a sign of a running follower.
+    pub fn lacks_lock(&self) -> bool {
+        self.db.lacks_lock()
+    }
+
+    /// Changes nothing, but fails where a write would. That is cheaper to learn before the state is read.
+    ///
+    /// # Errors
+    /// If the database refuses to write to the copy.
+    pub fn try_write(&mut self) -> Result {
+        if self.head()?.is_none() {
+            return Ok(());
+        }
+        self.db.begin(Access::Write)?;
+        self.db.change("update head set height = height where 1 = 0", &[])?;
+        self.db.run("commit")
     }
 
     /// `None` if the database is still empty.
@@ -115,6 +150,12 @@ impl LedgerCopy {
     /// # Errors
     /// If the database fails, or holds something else than a copy of this ledger.
     pub fn head(&mut self) -> Result<Option<Head>> {
+        self.db.begin(Access::Read)?;
+        let head = self.read_head()?;
+        self.db.run("commit").map(|()| head)
+    }
+
+    fn read_head(&mut self) -> Result<Option<Head>> {
         if self.db.is_empty()? {
             return Ok(None);
         }
@@ -125,7 +166,7 @@ impl LedgerCopy {
         let found = self.db.rows("select layout, ledger from head limit 2", &[])?;
         let [row] = &found[..] else { return Err(wrong(HEAD.name, "it must have one row")) };
         let (layout, ledger) = row[0].int().zip(row[1].text()).ok_or_else(foreign)?;
-        if layout != layout::VERSION {
+        if Layout::of(layout).is_none() {
             return Err(Error::Layout(layout));
         }
         if self.ledger.is_some_and(|wanted| ledger != wanted.to_string()) {
@@ -142,7 +183,7 @@ impl LedgerCopy {
     /// Begins to read one snapshot.
     pub(crate) fn snapshot(&mut self) -> Result<Head> {
         self.db.begin(Access::Read)?;
-        self.head()?.ok_or(Error::Empty)
+        self.read_head()?.ok_or(Error::Empty)
     }
 
     /// A block that the copy must have.

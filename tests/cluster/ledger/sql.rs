@@ -1,11 +1,15 @@
 //! Tests `quorate sql` on SQLite and on PostgreSQL. `sqlite3` and `psql` read and edit the copies.
 
+mod answers;
 mod contents;
 mod crashes;
 mod edits;
 mod guides;
 mod limits;
+mod random_edits;
+mod settings;
 mod stops;
+mod upkeep;
 
 use crate::tools::commands::check;
 use serde_json::Value;

@@ -7,7 +7,7 @@ use crate::copy::{Head, verify};
 use crate::db::{Database, Scan};
 use crate::error::{Result, wrong};
 use crate::follower::Block;
-use crate::layout::{BLOCKS, ENTRIES, TRANSACTIONS, Table};
+use crate::layout::{BLOCKS, ENTRIES, Layout, TRANSACTIONS, Table};
 use crate::receipt::trees;
 use crate::rows::{self, Entry};
 use quorate_crypto::header_hash;
@@ -18,6 +18,7 @@ use quorate_types::{BlockCertificate, Header, Seq};
 /// Walks from the base to the last block. Only [`Chain::finish`] proves the blocks that it has returned.
 pub(super) struct Chain<'a> {
     trust: &'a TrustRoot,
+    layout: Layout,
     blocks: Scan,
     transactions: Scan,
     entries: Scan,
@@ -31,6 +32,7 @@ impl<'a> Chain<'a> {
     pub(super) fn begin(db: &mut dyn Database, head: &Head, trust: &'a TrustRoot) -> Result<Self> {
         let mut chain = Self {
             trust,
+            layout: head.layout,
             blocks: Scan::of(&BLOCKS),
             transactions: Scan::of(&TRANSACTIONS),
             entries: Scan::of(&ENTRIES),
@@ -48,9 +50,15 @@ impl<'a> Chain<'a> {
         }
         if head.base != Seq::ZERO {
             chain.last = chain.header(db)?.ok_or_else(|| wrong(BLOCKS.name, "the base is missing"))?.0;
+            let mut topic = Vec::new();
             while chain.entries.peek(db)?.is_some_and(|row| row[1] == Cell::Null) {
                 let entry = chain.entries.peek(db)?.and_then(|row| Entry::from_row(row));
-                chain.entry(db, &entry.ok_or_else(|| wrong(ENTRIES.name, "a row is malformed"))?, None)?;
+                let entry = entry.ok_or_else(|| wrong(ENTRIES.name, "a row is malformed"))?;
+                if entry.topic < topic {
+                    return Err(wrong(ENTRIES.name, "those of the base are out of order"));
+                }
+                chain.entry(db, &entry, None)?;
+                topic = entry.topic;
             }
         }
         Ok(chain)
@@ -89,7 +97,7 @@ impl<'a> Chain<'a> {
             same(
                 &TRANSACTIONS,
                 Some(&row),
-                Some(&rows::transaction(self.transaction_count, (height, pos), &included)),
+                Some(&rows::transaction(self.transaction_count, (height, pos), &included, self.layout)),
             )?;
             transactions.push(included);
         }

@@ -1,6 +1,7 @@
 //! Says why a copy cannot be used, and what to do about it.
 
 use crate::failure::Failure;
+use crate::watch::is_replaced;
 use quorate_client::{Client, ClientError};
 use quorate_ledger::LedgerError;
 use quorate_sql::{Error, Location};
@@ -71,15 +72,6 @@ pub(super) fn may_pass(error: &ClientError) -> bool {
         )
 }
 
-/// Whether more gateways than can lie say that they serve another ledger.
-pub(super) async fn is_replaced(client: &Client) -> bool {
-    let (trust, statuses) = (client.trust(), client.status().await);
-    let others = statuses
-        .iter()
-        .filter(|(_, status)| status.as_ref().is_ok_and(|it| it.ledger_id != trust.ledger().0));
-    others.count() >= trust.members().quorums().weak().min(statuses.len()).max(1)
-}
-
 pub(super) fn failure(location: &Location, error: Error) -> Failure {
     const UPGRADE: &str = "run the program that the replicas run";
     let (code, what, fix) = match &error {
@@ -87,7 +79,12 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
         Error::Away(_) | Error::Overtaken => {
             (ErrorCode::Busy, format!("{location} is not available"), "check that the database runs, and try again".to_owned())
         }
-        Error::Denied(_) => (
+        Error::Refused(_) => (
+            ErrorCode::Io,
+            format!("there is no connection to {location}"),
+            "check the login (user, PGPASSWORD, ~/.pgpass, sslcert) and TLS (sslmode, sslrootcert); they mean what they do for psql".to_owned(),
+        ),
+        Error::Denied(_) | Error::ReadOnly(_) => (
             ErrorCode::Permissions,
             format!("this user lacks a right on {location}"),
             "who may only read needs a running `quorate sql follow`, or --offline; otherwise grant the right".to_owned(),
@@ -137,12 +134,17 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
             "leave out --replay; the other checks have passed".to_owned(),
         ),
         Error::Query(_) => (ErrorCode::BadInput, "the database refuses the SQL".to_owned(), "the views are state, changes, appends and activity, and a field is json->>'NAME': see quorate sql query --help".to_owned()),
+        Error::Present => (
+            ErrorCode::BadInput,
+            "--at does not fit the SQL".to_owned(),
+            "name state in the query itself, without a schema; write your own view as: with NAME as (select ...)".to_owned(),
+        ),
         Error::NotAQuery => (
             ErrorCode::BadInput,
             "the SQL is no query".to_owned(),
             "give one SELECT; to change the ledger, send a transaction: quorate kv put".to_owned(),
         ),
-        _ => (ErrorCode::Io, format!("{location} refuses the command"), "check the login, and any index or trigger that you have added".to_owned()),
+        _ => (ErrorCode::Io, format!("{location} refuses the command"), "check the database's log, and any index or trigger that you have added".to_owned()),
     };
     Failure::new(code).what(what).why(error.to_string()).fix(fix)
 }
