@@ -160,31 +160,37 @@ impl Target {
 
     pub(super) fn connect(&self) -> Result<Client> {
         match self.settings.text("target_session_attrs").as_deref().unwrap_or("any") {
-            "prefer-standby" => match self.first("standby") {
-                Err(Error::Away(_)) => self.first("any"),
-                done => done,
-            },
+            "prefer-standby" => self.first("standby").or_else(|_| self.first("any")),
             wanted => self.first(wanted),
         }
     }
 
-    /// A server that refuses us ends the search. Otherwise a mistake would lead to another server than `psql`'s.
+    /// Unlike `psql`, we go on after a server that refuses us. The last failure decides the kind of the error.
     fn first(&self, wanted: &str) -> Result<Client> {
         let mut reasons = Vec::new();
+        let mut kind: fn(String) -> Error = Error::Away;
         for server in self.ordered(Vec::from_iter(&self.servers)) {
             let addresses = server.addresses().unwrap_or_else(|error| {
                 reasons.push(format!("{server}: {error}"));
+                kind = Error::Away;
                 Vec::new()
             });
             for address in self.ordered(addresses) {
-                match self.log_in(server, address, wanted) {
-                    Err(Error::Away(why)) => reasons.push(format!("{server}: {why}")),
-                    done => return done,
-                }
+                let error = match self.log_in(server, address, wanted) {
+                    Ok(client) => return Ok(client),
+                    Err(error) => error,
+                };
+                reasons.push(format!("{server}: {error}"));
+                kind = match error {
+                    Error::Away(_) => Error::Away,
+                    Error::Location(_) => Error::Location,
+                    Error::Denied(_) => Error::Denied,
+                    _ => Error::Refused,
+                };
             }
         }
         reasons.dedup();
-        Err(Error::Away(reasons.join("; ")))
+        Err(kind(reasons.join("; ")))
     }
 
     fn ordered<T>(&self, mut items: Vec<T>) -> Vec<T> {
@@ -213,12 +219,14 @@ impl Target {
             }
         }
         reasons.extend(password.err());
-        Err(Error::Refused(format!("{server}, {}", reasons.join("; "))))
+        Err(Error::Refused(reasons.join("; ")))
     }
 
     fn open(&self, mut config: Config, way: Way, wanted: &str) -> Result<Client> {
         let tls = (way != Way::Plain).then(|| tls::connector(&self.settings, way)).transpose();
-        let (tls, wanted) = (tls.map_err(Error::Refused)?, wanted.to_owned());
+        // An unusable file is bad input, but a way that proves nothing may have another one after it.
+        let unusable = if way == Way::Unverified { Error::Refused } else { Error::Location };
+        let (tls, wanted) = (tls.map_err(unusable)?, wanted.to_owned());
         config.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
         let limit = config.get_connect_timeout().copied().unwrap_or(PATIENCE);
         // The library's limit covers only the socket, which even a stopped server accepts.
