@@ -48,8 +48,17 @@ pub(super) fn url(text: &str) -> Result<Pairs> {
         ("dbname", database),
     ];
     pairs.retain(|(_, value)| !value.is_empty());
-    for parameter in parameters.split('&').filter(|parameter| !parameter.is_empty()) {
-        pairs.push(parameter.split_once('=').ok_or_else(|| malformed("a parameter in the URL lacks its ="))?);
+    let parameters = parameters.split('&').filter(|parameter| !parameter.is_empty());
+    let parameters: Option<Vec<_>> = parameters.map(|parameter| parameter.split_once('=')).collect();
+    let parameters = parameters.ok_or_else(|| malformed("a parameter in the URL lacks its ="))?;
+    // Several `host=` are a list of servers, as in version 0.3.0. `psql` would drop all but the last.
+    let all =
+        |wanted: &str| Vec::from_iter(parameters.iter().filter(|pair| pair.0 == wanted).map(|pair| pair.1));
+    let is_list = all("host").len() > 1 || all("hostaddr").len() > 1;
+    let lists = ["host", "hostaddr", "port"].map(|name| (name, all(name).join(",")));
+    for &(name, value) in &parameters {
+        let list = lists.iter().find(|(listed, _)| is_list && *listed == name);
+        pairs.push((name, list.map_or(value, |(_, list)| list.as_str())));
     }
     let decoded = |(name, value): (&str, &str)| -> (String, Vec<u8>) {
         (percent_decode_str(name).decode_utf8_lossy().into_owned(), percent_decode_str(value).collect())
@@ -141,6 +150,8 @@ mod tests {
             ("ann:a?b@%2Ftmp", "user=ann|password=a?b|host=/tmp"),
             ("ann:a/b@db", "user=ann|password=a/b|host=db"),
             ("ann:1/b@db/shop", "user=ann|password=1/b|host=db|dbname=shop"),
+            ("?host=a&port=1&port=2", "host=a|port=1|port=2"),
+            ("?host=a&host=b&port=1", "host=a,b|host=a,b|port=1"),
             ("db:6/a@b", "host=db|port=6|dbname=a@b"),
             ("db:6/?user=a@b&sslkey=/c", "host=db|port=6|user=a@b|sslkey=/c"),
         ] {
