@@ -17,7 +17,7 @@ pub(super) use settings::has_keywords;
 
 use super::{Access, Database};
 use crate::cell::{Cell, Row};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, Kind, Table, definitions};
 use crate::query::Page;
 use lock::Lock;
@@ -197,9 +197,18 @@ impl Database for Postgres {
     }
 
     fn has_head(&mut self) -> Result<bool> {
-        let columns = "count(*) from pg_attribute join pg_class c on c.oid = attrelid
-            where c.oid = to_regclass('quorate.head') and relkind = 'r' and attname in ('layout', 'ledger')";
-        Ok(self.in_catalogue(columns)? == 2)
+        let columns = "count(*) from pg_attribute
+            where attrelid = to_regclass('quorate.head') and attname in ('layout', 'ledger')";
+        if self.in_catalogue(columns)? != 2 {
+            return Ok(false);
+        }
+        // To read anything but a plain table could run a stranger's code, or fail as if we lacked a right.
+        let plain = "count(*) from pg_class
+            where oid = to_regclass('quorate.head') and relkind = 'r' and not row_security_active(oid)";
+        match self.in_catalogue(plain)? {
+            0 => Err(wrong("head", "its definition was changed")),
+            _ => Ok(true),
+        }
     }
 
     fn try_lock(&mut self) -> Result<bool> {

@@ -179,3 +179,10 @@ alter database edited set gin_fuzzy_search_limit = 1
 
 -- found: setting transform_null_equals
 alter role app in database edited set transform_null_equals = on
+
+-- found: head
+alter table head enable row level security, force row level security
+
+-- found: head
+alter table head rename to former_head;
+create view head as select * from former_head
