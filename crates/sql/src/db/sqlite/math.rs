@@ -39,7 +39,7 @@ const UNARY: [(&str, Unary); 20] = [
 ];
 
 const BINARY: [(&str, Binary); 5] = [
-    ("log", |base, x| if base == 1.0 { f64::NAN } else { positive(x).log(positive(base)) }),
+    ("log", |base, x| if base > 1.0 { positive(x).log(base) } else { f64::NAN }),
     ("pow", f64::powf),
     ("power", f64::powf),
     ("mod", |x, y| x % y),
@@ -108,6 +108,7 @@ mod tests {
             ("round(log(1000), 9)", "3.0"),
             ("round(log(2, 8), 9)", "3.0"),
             ("log(1, 8)", "NULL"),
+            ("log(0.5, 8)", "NULL"),
             ("power(2, '3')", "8.0"),
             ("power(null, 0)", "NULL"),
             ("mod(-7, 4)", "-3.0"),
