@@ -212,6 +212,23 @@ impl Bench<'_> {
         }
     }
 
+    /// The owner can turn a copy into one of layout 1, but only as a whole, and only `activity` changes.
+    fn try_first_layout(&self, expected: &[Answers; 2]) {
+        let claim = "update head set layout = 1";
+        let blank = "update transactions set request_text = null, request_is_json = 0 where app = 'kv'";
+        for half in [claim, blank] {
+            self.edit(half).unwrap();
+            assert!(matches!(self.check(), Err(Error::Wrong { .. })), "{half}");
+        }
+        self.edit(&format!("{claim}; {blank}")).unwrap();
+        self.check().unwrap();
+        for (found, expected) in self.both_answers().iter().zip(expected) {
+            assert_eq!(found.proven[..3], expected.proven[..3]);
+            assert_ne!(found.proven[3], expected.proven[3]);
+        }
+        self.check().unwrap();
+    }
+
     fn try_random_edits(&self, expected: &[Answers; 2], count: u32, draws: &mut Draws) {
         let (tables, schema_edits) =
             (TABLES.map(|table| Table::of(self.original, table)), self.schema_edits());
@@ -342,6 +359,7 @@ fn try_edits(count: u32) {
         );
         if !is_whole {
             bench.try_schema_edits(&expected);
+            bench.try_first_layout(&expected);
         }
         bench.try_random_edits(&expected, count, draws);
     }
