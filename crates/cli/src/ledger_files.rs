@@ -8,6 +8,7 @@ pub(crate) use error::Result;
 pub use error::{AuditError, Cause};
 use quorate_ledger::reopen::{has_opening, is_opening};
 use quorate_proof::TrustRoot;
+use quorate_storage::backup::newest_height;
 use quorate_storage::blocks::{Base, KeptBlocks, read_base};
 use quorate_storage::state::{OpenedState, open_state};
 use quorate_storage::{Handovers, RealDisk, reopened, state_file};
@@ -92,10 +93,16 @@ impl LedgerFiles {
             format!("{} is missing, and with it the topic entries from before the reopening", reopened::NAME)
         });
         let kept = RealDisk::open(&self.blocks).and_then(|disk| KeptBlocks::open(disk, trust.ledger(), None));
-        let kept = kept.ok().and_then(|kept| kept.extent()).map(|(first, last)| {
-            format!("blocks {first} to {last} are set aside and not checked; they may be the only copy")
-        });
         let first = self.base(trust).ok().flatten().map_or(1, |base| base.first().get());
+        let kept = kept.ok().and_then(|kept| kept.extent()).map(|(from, to)| {
+            let tip = RealDisk::open(&self.blocks).and_then(|disk| newest_height(&disk, trust.ledger()));
+            let outlook = if first <= from.get() && tip.is_ok_and(|tip| tip >= to) {
+                "the node deletes them after its next checkpoint, if its own blocks at these heights are the same"
+            } else {
+                "they may be the only copy"
+            };
+            format!("blocks {from} to {to} are set aside and not checked; {outlook}")
+        });
         let unindexed = match self.open_state(trust) {
             Ok(OpenedState::Open(state)) => Some(state.unindexed().get()).filter(|last| *last >= first),
             _ => None,

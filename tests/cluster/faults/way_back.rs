@@ -174,7 +174,9 @@ fn d4_no_answer_denies_what_the_index_has_yet_to_get() {
 
         until("the index is whole", || count_logged(&net, 0, "index_rebuilt") > rebuilt);
         assert!(Answer::of(ask("GET /v1/topics/log", "")).body.contains("the oldest entry"));
-        status.body.contains("are not indexed yet") && waits && entries.body.contains("still fetching or indexing")
+        status.body.contains("are not indexed yet")
+            && waits
+            && entries.body.contains("still fetching or indexing")
     });
 }
 

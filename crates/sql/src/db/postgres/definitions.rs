@@ -68,12 +68,16 @@ const RULES: [(&str, &str); 8] = [
         "could change an answer; drop or disable it",
     ),
     // These settings concern speed, limits, logs, rights and formats. A name with a dot is not the server's.
+    // Any setting may repeat its built-in value.
     (
         "select 'the database', 'the setting ' || name
         from pg_db_role_setting, unnest(setconfig) as setting, lower(split_part(setting, '=', 1)) as name
         where setdatabase in (0, (select oid from pg_database where datname = current_database()))
             and (setrole = 0 or has_schema_privilege(setrole, 'quorate', 'usage'))
-            and name !~ '[.]|_(timeout|mem|cost|collapse_limit|fraction|libraries)$'
+            and name !~ '[.]|_(timeout|mem|cost|collapse_limit|fraction|libraries|flush_after)$'
+            and setting !~ '^extra_float_digits=[1-3]$'
+            and lower(setting) not in (select lower(own.name || '=' || boot_val) from pg_settings own
+                where boot_val is not null)
             and split_part(name, '_', 1) not in ('application', 'client', 'commit', 'compute', 'default',
                 'effective', 'enable', 'geqo', 'hash', 'idle', 'jit', 'lc', 'log', 'maintenance', 'max', 'min',
                 'parallel', 'password', 'plan', 'synchronous', 'tcp', 'temp', 'track', 'vacuum', 'wal')

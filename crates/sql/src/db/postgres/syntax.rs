@@ -100,7 +100,8 @@ pub(super) fn keywords(text: &str) -> Result<Pairs> {
 
 /// The section `name` of a service file, if it has one.
 pub(super) fn service(file: &str, name: &str) -> Result<Option<Pairs>> {
-    let mut lines = file.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let mut lines =
+        file.lines().map(str::trim_ascii).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let heading = format!("[{name}]");
     if !lines.any(|line| line.starts_with(&heading)) {
         return Ok(None);
@@ -117,7 +118,7 @@ pub(super) fn service(file: &str, name: &str) -> Result<Option<Pairs>> {
 /// The password in the first line of a password file that fits a host, a port, a database and a user.
 pub(super) fn password(file: &[u8], wanted: [&str; 4]) -> Option<Vec<u8>> {
     file.split(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"#")).find_map(|line| {
-        let mut rest = line.strip_suffix(b"\r").unwrap_or(line);
+        let mut rest = &line[..line.iter().rposition(|byte| *byte != b'\r').map_or(0, |last| last + 1)];
         for field in wanted {
             let (found, after) = unescaped(rest, |byte| *byte == b':');
             if !rest.starts_with(b"*:") && found != field.as_bytes() {

@@ -87,7 +87,8 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
         Error::Denied(_) | Error::ReadOnly(_) => (
             ErrorCode::Permissions,
             format!("this user lacks a right on {location}"),
-            "who may only read needs a running `quorate sql follow`, or --offline; otherwise grant the right".to_owned(),
+            "who may only read needs a running `quorate sql follow`, or --offline; `check` and --at \
+             need `grant temporary on database`; otherwise grant the right".to_owned(),
         ),
         Error::Full(_) => (
             ErrorCode::Io,
