@@ -77,11 +77,12 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
         Copying::At(read) => bar.iter().for_each(|bar| bar.at(read)),
         Copying::Ends => bar.take().iter().for_each(Progress::finish),
     };
-    let is_cut =
-        files.base(&trust).ok().flatten().is_some_and(|base| !is_opening(&base.header, trust.genesis()));
+    let base = files.base(&trust).ok().flatten();
+    let is_cut = base.as_ref().is_some_and(|base| !is_opening(&base.header, trust.genesis()));
     let report = backup::create((&files, trust), out, &Near { context, config: &config }, &mut show).await?;
     let is_short = config.storage.retention().least_blocks().is_none_or(|least| report.new < least);
-    let began_late = is_cut && is_short && report.had == Seq::ZERO;
+    let node_has_older = base.map_or(Seq::new(1), |base| base.first()) < report.first;
+    let began_late = node_has_older || (is_cut && is_short && report.had == Seq::ZERO);
     let (Report { height, new, newest, .. }, warnings) = (&report, warnings(&report, began_late));
     let missing = newest.get().saturating_sub(height.get());
     let document = BACKUP_CREATE.of(&BackedUp {
@@ -111,7 +112,7 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     Ok(())
 }
 
-/// `began_late` says that the backup is new, and that its node has fewer blocks than it is meant to keep.
+/// `began_late` says that the node has older blocks than the backup, or is meant to.
 fn warnings(report: &Report, began_late: bool) -> Vec<String> {
     let entries = report.lacks_old_entries.then(|| {
         format!(
@@ -130,7 +131,7 @@ fn warnings(report: &Report, began_late: bool) -> Vec<String> {
     let blocks = blocks.or((began_late && report.first > Seq::new(1)).then(|| {
         format!(
             "the backup lacks the blocks below {}, with their receipts and topic entries, because the node \
-             lacks them. Keep your older backups, and make a new one once `quorate status` shows no gap",
+             lacked them when the backup began. Keep your older backups, and make a new one once `quorate status` shows no gap",
             report.first
         )
     }));

@@ -212,7 +212,7 @@ fn advice(kind: &str) -> (&'static str, &'static str) {
         ),
         alarm::KEPT_AHEAD => (
             "history",
-            "wait, and keep its data directory: it executes them once its peers have brought it that far",
+            "wait, and keep its data directory: it executes them as soon as it has the state before them",
         ),
         alarm::FORK => {
             ("history", "keep both data directories, and check the claim: quorate verify compare A B")

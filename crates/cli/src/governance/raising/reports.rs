@@ -32,5 +32,7 @@ pub(crate) fn not_raised(trust: &TrustRoot, statuses: &[v1::Status]) -> Vec<Stri
             )
         })
     };
-    reports(trust, statuses).into_iter().filter_map(warning).collect()
+    // A replica that is catching up still follows the rules of an old block.
+    let current = Vec::from_iter(statuses.iter().filter(|status| status.state != "catching-up").cloned());
+    reports(trust, &current).into_iter().filter_map(warning).collect()
 }
