@@ -77,9 +77,10 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
         Copying::At(read) => bar.iter().for_each(|bar| bar.at(read)),
         Copying::Ends => bar.take().iter().for_each(Progress::finish),
     };
+    let near = Near { context, config: &config };
+    let report = backup::create((&files, trust.clone()), out, &near, &mut show).await?;
     let base = files.base(&trust).ok().flatten();
     let is_cut = base.as_ref().is_some_and(|base| !is_opening(&base.header, trust.genesis()));
-    let report = backup::create((&files, trust), out, &Near { context, config: &config }, &mut show).await?;
     let is_short = config.storage.retention().least_blocks().is_none_or(|least| report.new < least);
     let node_has_older = base.map_or(Seq::new(1), |base| base.first()) < report.first;
     let began_late = node_has_older || (is_cut && is_short && report.had == Seq::ZERO);
