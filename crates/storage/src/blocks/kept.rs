@@ -127,7 +127,7 @@ impl<D: Disk> KeptBlocks<D> {
             Some((_, found)) => found,
             None => {
                 let set = Suffixed(&self.disk, &file.suffix);
-                Arc::new(Found::in_file(&set, (self.ledger, file.number), self.top_of(file)?)?)
+                Arc::new(Found::in_likely_intact_file(&set, (self.ledger, file.number), self.top_of(file)?)?)
             }
         };
         cached.truncate(CACHED_FILES - 1);
@@ -273,7 +273,7 @@ fn last_of(
             return Ok(Some(parent));
         }
     }
-    let Some((height, place)) = Found::in_file(disk, file, anchor)?.blocks.pop_last() else {
+    let Some((height, place)) = Found::in_likely_intact_file(disk, file, anchor)?.blocks.pop_last() else {
         return Ok(None);
     };
     Ok(match unless_damaged(read_entry(disk, file.0, place).map(Some))? {

@@ -45,10 +45,7 @@ impl Found {
         let mut found = Self { length: bytes.len(), ..Self::default() };
         let mut offset = 0;
         while let Some((entry, place)) = entry_at(&bytes, (ledger, file), offset) {
-            match entry {
-                Entry::Block(stored) => found.blocks.insert(stored.block.header.height, place),
-                Entry::Certificate(certificate) => found.certificates.insert(certificate.height, place),
-            };
+            found.add(&entry, place);
             offset = place.end().offset;
         }
         found.damage = (offset < bytes.len() || !is_readable).then_some(offset);
@@ -56,6 +53,29 @@ impl Found {
             found.follow_chain(&bytes, (ledger, file), offset, trusted);
         }
         Ok(found)
+    }
+
+    /// Like [`Found::in_file`], but holds the whole file in memory only if it is damaged.
+    pub(super) fn in_likely_intact_file<D: Disk>(
+        disk: &D,
+        file: (LedgerId, u64),
+        trusted: Option<(Seq, Digest)>,
+    ) -> io::Result<Self> {
+        let mut found = Self::default();
+        read_until_damage(disk, file, |entry, place| {
+            found.add(&entry, place);
+            found.length = place.end().offset;
+            true
+        })?;
+        let is_intact = length_of(disk, &name_of(file.1)).is_ok_and(|length| length == found.length);
+        if is_intact { Ok(found) } else { Self::in_file(disk, file, trusted) }
+    }
+
+    fn add(&mut self, entry: &Entry, place: FrameLocation) {
+        match entry {
+            Entry::Block(stored) => self.blocks.insert(stored.block.header.height, place),
+            Entry::Certificate(certificate) => self.certificates.insert(certificate.height, place),
+        };
     }
 
     /// Adds the blocks at or after the offset `damage` that the header `trusted` proves, and the
