@@ -193,6 +193,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
 /// Checks how the replica at `address` answers HTTP requests for missing blocks. The replica must
 /// lack block 1 and entry 0 of the topic `log`, but must still have entry 1 of that topic.
 pub(crate) fn old_blocks_are_missing(address: &str) {
+    // If the state is one of the last blocks, the replica still fetches those that it should retain.
+    until("the replica expects no more old blocks", || ask(address, "GET /v1/topics/log", "").status != 503);
     for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");
         assert_eq!(
