@@ -2,12 +2,11 @@
 
 use super::{Db, Follower, ONE_MEMBER, postgres};
 use crate::operate::proposals::has;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::process::Stdio;
 use support::harness::{Net, Place, until};
 use support::postgres::{POOLER_PORT, Postgres, url};
 use support::process::Process;
+use support::scrape::get;
 
 /// The keys of the copy in `shop`, as one word.
 fn keys(server: &Postgres) -> String {
@@ -36,13 +35,6 @@ fn session(server: &Postgres, user: &str, sql: &str) -> Process {
     process.0.stdout.as_mut().unwrap().read_exact(&mut printed).unwrap();
     assert_eq!(&printed, b"done\n");
     process
-}
-
-fn readiness(address: &str) -> String {
-    let (mut stream, mut answer) = (TcpStream::connect(address).unwrap(), String::new());
-    stream.write_all(b"GET /readyz HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").unwrap();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
 }
 
 #[test]
@@ -115,10 +107,10 @@ fn a_follower_outlasts_each_refusal_and_says_why() {
     // The reason stays while the follower begins again.
     let starts = follower.said().matches("following from").count();
     until("it begins again", || follower.said().matches("following from").count() > starts);
-    has(&readiness(&metrics), &["503", "invalid input syntax"]);
+    has(&get(&metrics, "/readyz"), &["503", "invalid input syntax"]);
     admin("set lock_timeout = 0; drop index numbers");
     copies(&mut follower, &postgres, "abc");
-    until("it is ready", || readiness(&metrics).contains("200 OK"));
+    until("it is ready", || get(&metrics, "/readyz").contains("200 OK"));
 
     admin("alter user app nologin");
     admin("select pg_terminate_backend(pid) from pg_stat_activity where usename = 'app'");
