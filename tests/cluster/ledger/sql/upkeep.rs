@@ -2,6 +2,7 @@
 
 use super::{Db, Follower, ONE_MEMBER, postgres};
 use crate::operate::proposals::has;
+use std::io::Read;
 use std::process::Stdio;
 use support::harness::{Net, Place, until};
 use support::postgres::{POOLER_PORT, Postgres, url};
