@@ -18,6 +18,8 @@
 #
 # The archive in format-4 is from the commit "Salt the frames of the log", and is made in the same way.
 #
+# The archive in format-5 is from the commit "Give long frames a quick checksum", and is made in the same way.
+#
 # The archive in rules-4 fixes what version 4 of the rules computes. It is from the commit "Store a
 # ledger with both sums of usage", and is made in the same way.
 #
@@ -62,10 +64,10 @@ pack() {
 }
 
 # A ledger with the files that format 3 adds: pages, index files and places of blocks. Format 4
-# adds the salt of the log.
-if [ "$1" = format-3 ] || [ "$1" = format-4 ]; then
-  address=127.77.108.1
-  [ "$1" = format-3 ] || address=127.77.241.1
+# adds the salt of the log, and format 5 quick checksums.
+if [[ $1 == format-[345] ]]; then
+  addresses=([3]=127.77.108.1 [4]=127.77.241.1 [5]=127.77.242.1)
+  address=${addresses[${1#format-}]}
   cd "$work"
   q testnet new paged --address "$address" --base-port 18080 --checkpoint-every 8
   for node in 0 1 2 3; do printf '\n[storage]\nblock-file-mib = 1\n' >> "paged/node$node/quorate.toml"; done

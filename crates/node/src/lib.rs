@@ -58,7 +58,7 @@ pub use signals::stop_signal;
 pub use startup::epochs::gateways;
 pub use startup::identity::{Keys, LocalMember, MEMBER_FILES, VOTE_FILES, load_member, make_next_keys};
 pub use startup::init::{init, init_from_backup, init_recovered, is_initialised};
-pub use startup::migration::{Downgrade, downgrade, downgrade_log};
+pub use startup::migration::{Downgrade, downgrade, downgrade_frames};
 
 /// Gives `bytes` to the private parsers of this crate, and panics if one misbehaves.
 #[cfg(feature = "fuzzing")]

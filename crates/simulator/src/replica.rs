@@ -311,7 +311,9 @@ impl Node {
         };
         let mut watched = WatchedLog { log: &mut log, expected_log: &mut self.expected_log };
         let note = |why: &str, _| self.set_aside = (!self.state_was_damaged).then(|| why.to_owned());
-        let opened = source.open((&mut watched, &mut found.records), note).map_err(refused("ledger"))?;
+        let mut opened = source.open((&mut watched, &mut found.records), note).map_err(refused("ledger"))?;
+        log.use_quick_checksums();
+        opened.blocks.use_quick_checksums();
         if let Opened::Damaged(why) = &opened.opened {
             self.set_aside = Some(why.clone());
         }

@@ -8,6 +8,7 @@ mod base;
 mod beginnings;
 mod copying;
 mod dispute;
+mod downgrading;
 mod draft;
 mod extending;
 mod flaws;
@@ -28,7 +29,7 @@ pub(crate) mod small_file;
 mod survey;
 
 use crate::disk::Disk;
-use crate::frame::{FrameBinding, OVERHEAD, Position};
+use crate::frame::{Checksum, FrameBinding, OVERHEAD, Position};
 use crate::state::folder::unreadable;
 use bincode::{Decode, Encode};
 use location::{BlockLocation, FrameLocation};
@@ -47,7 +48,7 @@ pub use beginnings::ProvenHeader;
 pub(crate) use copying::CopyError;
 pub use dispute::Disputed;
 pub(crate) use dispute::{abstain_up_to, read_disputed, replace_damaged_dispute};
-pub(crate) use draft::finish as finish_drafts;
+pub(crate) use downgrading::downgrade;
 pub use extending::{Extended, extend};
 pub use flaws::check;
 pub use kept::KeptBlocks;
@@ -87,6 +88,7 @@ pub struct BlockStore<D> {
     ledger: LedgerId,
     /// When a block file has reached this size, the store begins a new one.
     file_bytes: usize,
+    checksum: Checksum,
     /// The block before the first stored one; `None` if the store begins with block 1.
     base: Option<Base>,
     disputed: Option<Disputed>,
@@ -224,6 +226,7 @@ impl<D: Disk> BlockStore<D> {
         let mut store = Self {
             ledger,
             file_bytes: file_bytes.min(FrameLocation::OFFSET_LIMIT),
+            checksum: Checksum::Sha256,
             file: base.as_ref().map_or(1, |base| base.first_file),
             base,
             disputed: read_disputed(&disk, ledger)?,
@@ -242,6 +245,11 @@ impl<D: Disk> BlockStore<D> {
         store.remove_files_before_base()?;
         store.load(durable)?;
         Ok(store)
+    }
+
+    /// From now on, gives long frames the checksum of store format 5, which older programs take for damage.
+    pub fn use_quick_checksums(&mut self) {
+        self.checksum = Checksum::Quick;
     }
 
     /// Lets `proof` stand in for the header and the certificate of its block if those are damaged.
@@ -419,8 +427,10 @@ impl<D: Disk> BlockStore<D> {
             (self.file, self.offset) = (self.file + 1, 0);
         }
         let mut frame = Vec::with_capacity(quorate_codec::encoded_len(entry) + OVERHEAD);
-        let (binding, mark) = (FrameBinding::new(self.ledger, self.file), Position::default());
-        binding.write_with(self.offset, mark, &mut frame, |out| quorate_codec::encode_into(entry, out));
+        let binding = FrameBinding::new(self.ledger, self.file).writing(self.checksum);
+        binding.write_with(self.offset, Position::default(), &mut frame, |out| {
+            quorate_codec::encode_into(entry, out)
+        });
         let place = FrameLocation::new(self.file, self.offset, frame.len());
         self.write_frames(&frame).map(|()| place)
     }
@@ -577,3 +587,5 @@ mod formula_tests;
 mod repair_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+pub(crate) use downgrading::tests::long_transaction;

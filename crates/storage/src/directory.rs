@@ -167,7 +167,7 @@ pub enum DirectoryError {
         expected: String,
     },
     /// A newer version of Quorate wrote the directory.
-    #[error("{path} has format {found}; this program reads formats up to {}", limits::SALTED_STORE_FORMAT)]
+    #[error("{path} has format {found}; this program reads formats up to {}", limits::QUICK_STORE_FORMAT)]
     TooNew {
         /// The directory.
         path: PathBuf,
@@ -388,7 +388,7 @@ impl DataDirectory {
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| damaged(error.to_string()))?;
         let format = table.get("format").and_then(toml::Value::as_integer).unwrap_or(0);
         let format = u32::try_from(format).unwrap_or(0);
-        if format > limits::SALTED_STORE_FORMAT {
+        if format > limits::QUICK_STORE_FORMAT {
             return Err(DirectoryError::TooNew { path: path.to_owned(), found: format });
         }
         let meta: Meta = toml::from_str(text).map_err(|error| damaged(error.to_string()))?;
@@ -497,10 +497,12 @@ impl DataDirectory {
         self.meta.write(&self.path)
     }
 
-    /// Durably records whether the log may have a salt. The directory must use the state store.
-    pub(crate) fn set_has_salted_log(&mut self, has: bool) -> Result<(), DirectoryError> {
-        assert!(self.has_state_store(), "only a directory with a state store has a salted log");
-        let format = if has { limits::SALTED_STORE_FORMAT } else { limits::PAGED_STORE_FORMAT };
+    /// Durably records a `format` with a state store. The directory must use one already.
+    pub(crate) fn set_format(&mut self, format: u32) -> Result<(), DirectoryError> {
+        assert!(
+            self.meta.format.min(format) >= limits::PAGED_STORE_FORMAT,
+            "both formats need a state store"
+        );
         if std::mem::replace(&mut self.meta.format, format) == format {
             return Ok(());
         }

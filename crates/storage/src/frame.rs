@@ -13,9 +13,27 @@
 
 use quorate_crypto::sha256_of;
 use quorate_types::LedgerId;
+use twox_hash::XxHash3_128;
 
 /// The size of a frame without its payload: 4 bytes of length, 8 of mark and 16 of checksum.
 pub(crate) const OVERHEAD: usize = 28;
+/// Only a payload of this size or more can have a [`Checksum::Quick`].
+const LONG_BYTES: usize = 1_024;
+/// How much of its payload a [`Checksum::Quick`] passes through SHA-256. This covers a block's header.
+const SEEDING_BYTES: usize = 384;
+
+/// The checksum that a writer gives to long frames. Readers accept both kinds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Checksum {
+    /// Every program reads it.
+    #[default]
+    Sha256,
+    /// XXH3, for the log and the block files of store format 5.
+    ///
+    /// Who knows the seed of XXH3 can choose a payload whose torn remains pass for it. So the seed depends
+    /// on the salt in the log. In a block file it depends on the header, which hashes the payload.
+    Quick,
+}
 
 /// The size of the frame at the start of `bytes`, according to its length field. The checksum is
 /// not verified, so the size may be wrong.
@@ -35,6 +53,9 @@ pub(crate) fn claimed_head(bytes: &[u8]) -> Option<(usize, Position)> {
 pub(crate) struct FrameBinding {
     ledger: LedgerId,
     file: u64,
+    /// The salt of the log, and zeros in other files.
+    salt: [u8; 16],
+    written: Checksum,
 }
 
 /// An intact frame.
@@ -44,6 +65,7 @@ pub(crate) struct Frame<'a> {
     pub(crate) payload: &'a [u8],
     /// The offset of the next frame.
     pub(crate) end: usize,
+    pub(crate) checksum: Checksum,
 }
 
 /// A position in a sequence of files.
@@ -69,19 +91,35 @@ impl Position {
 
 impl FrameBinding {
     pub(crate) fn new(ledger: LedgerId, file: u64) -> Self {
-        Self { ledger, file }
+        Self { ledger, file, salt: [0; 16], written: Checksum::Sha256 }
     }
 
-    fn checksum(&self, offset: usize, head: &[u8], payload: &[u8]) -> [u8; 16] {
-        let hash = sha256_of(&[
-            &b"quorate/frame/v1\0"[..],
-            &self.ledger.0,
-            &self.file.to_be_bytes(),
-            &(offset as u64).to_be_bytes(),
-            head,
-            payload,
-        ]);
-        hash.0[..16].try_into().expect("the checksum must have 16 bytes")
+    pub(crate) fn with_salt(self, salt: [u8; 16]) -> Self {
+        Self { salt, ..self }
+    }
+
+    pub(crate) fn writing(self, written: Checksum) -> Self {
+        Self { written, ..self }
+    }
+
+    fn checksum(&self, kind: Checksum, offset: usize, head: &[u8], payload: &[u8]) -> [u8; 16] {
+        let (file, offset) = (self.file.to_be_bytes(), (offset as u64).to_be_bytes());
+        let hash = |tag: &[u8], salt: &[u8], bytes: &[u8]| {
+            sha256_of(&[tag, &self.ledger.0, &file, &offset, head, salt, bytes]).0
+        };
+        if kind == Checksum::Sha256 || payload.len() < LONG_BYTES {
+            return *hash(b"quorate/frame/v1\0", &[], payload).first_chunk().expect("a hash has 32 bytes");
+        }
+        let seed = hash(b"quorate/frame/v2\0", &self.salt, &payload[..SEEDING_BYTES]);
+        let seed = u64::from_be_bytes(*seed.first_chunk().expect("a hash has 32 bytes"));
+        XxHash3_128::oneshot_with_seed(seed, payload).to_be_bytes()
+    }
+
+    /// The kind of `checksum`, if it is that of the frame.
+    fn kind_of(&self, checksum: &[u8], offset: usize, head: &[u8], payload: &[u8]) -> Option<Checksum> {
+        let mut kinds =
+            [Checksum::Quick, Checksum::Sha256].into_iter().skip(usize::from(payload.len() < LONG_BYTES));
+        kinds.find(|kind| self.checksum(*kind, offset, head, payload) == checksum)
     }
 
     /// Appends a frame to `out`. The frame is valid only at `offset` in the file.
@@ -108,7 +146,7 @@ impl FrameBinding {
         );
         head[..4].copy_from_slice(&length.to_be_bytes());
         head[4..].copy_from_slice(&mark.pack().to_be_bytes());
-        let checksum = self.checksum(offset, head, payload);
+        let checksum = self.checksum(self.written, offset, head, payload);
         out.extend_from_slice(&checksum);
     }
 
@@ -127,7 +165,7 @@ impl FrameBinding {
         let end = offset.checked_add(OVERHEAD)?.checked_add(length)?;
         let payload = bytes.get(12..12 + length)?;
         let checksum = bytes.get(12 + length..OVERHEAD + length)?;
-        (self.checksum(offset, head, payload) == checksum).then_some(Frame { mark, payload, end })
+        self.kind_of(checksum, offset, head, payload).map(|checksum| Frame { mark, payload, end, checksum })
     }
 
     /// The payload of one frame; `None` if the frame is damaged. `bytes` must hold exactly one
@@ -137,7 +175,8 @@ impl FrameBinding {
         let payload = bytes.get(12..bytes.len().checked_sub(16)?)?;
         let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
         let checksum = bytes.get(bytes.len() - 16..)?;
-        (length == payload.len() && self.checksum(offset, head, payload) == checksum).then_some(payload)
+        (length == payload.len() && self.kind_of(checksum, offset, head, payload).is_some())
+            .then_some(payload)
     }
 
     /// Whether more than a torn tail follows `offset`, where a file has a damaged frame. All frames
@@ -172,8 +211,33 @@ impl FrameBinding {
             let (length, mut head) = (claimed ^ 1 << bit, head);
             head[..4].copy_from_slice(&length.to_be_bytes());
             let (payload, rest) = bytes[12..].split_at_checked(length as usize)?;
-            rest.starts_with(&self.checksum(offset, &head, payload)).then_some(OVERHEAD + payload.len())
+            self.kind_of(rest.get(..16)?, offset, &head, payload).map(|_| OVERHEAD + payload.len())
         })
+    }
+
+    /// Replaces the quick checksums in the block file `bytes`, and returns whether it had any. `None` if the
+    /// search behind a damaged frame would take too long. That search can meet a client's imitations only
+    /// inside the damaged frame, where a change does no harm.
+    pub(crate) fn replace_quick_checksums(&self, bytes: &mut [u8]) -> Option<bool> {
+        /// The search may hash the file this many times.
+        const PASSES: usize = 64;
+        let (mut offset, mut budget, mut has_changed) = (0, PASSES * bytes.len(), false);
+        while let Some((length, mark)) = claimed_head(&bytes[offset..]) {
+            let end = offset + OVERHEAD + length;
+            let is_plausible = mark == Position::default() && end <= bytes.len();
+            budget = budget.checked_sub(if is_plausible { length } else { 0 })?;
+            let Some(frame) = is_plausible.then(|| self.read(bytes, offset)).flatten() else {
+                offset += 1;
+                continue;
+            };
+            if frame.checksum == Checksum::Quick {
+                let checksum = self.checksum(Checksum::Sha256, offset, &bytes[offset..][..12], frame.payload);
+                bytes[end - 16..end].copy_from_slice(&checksum);
+                has_changed = true;
+            }
+            offset = end;
+        }
+        Some(has_changed)
     }
 }
 

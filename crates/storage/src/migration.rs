@@ -5,10 +5,11 @@
 //! number in `META.toml` determines which copy is in use, so the migration takes effect at the
 //! moment when it writes `META.toml`.
 //!
-//! Format 4 adds the salt of the log. `META.toml` names that format whenever the log has a salt.
+//! Format 4 adds the salt of the log, and format 5 quick checksums. `META.toml` names a format before
+//! any file uses it, and until none does.
 
 use crate::blocks::audit::{newest_height, read_entries};
-use crate::blocks::{Entry, finish_drafts, read_disputed, remove_places};
+use crate::blocks::{self, BlockStore, Entry, read_disputed, remove_places};
 use crate::directory::{DataDirectory, DirectoryError, STATE_FOLDER};
 use crate::disk::{Disk, RealDisk, SharedDisk};
 use crate::index::stored_entries;
@@ -18,7 +19,7 @@ use crate::state::{OpenedState, StateReader, StateStore, is_damage, open_state};
 use crate::state_file::{self, FileReader, StateFile};
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Changes, StateProof, StoredState};
-use quorate_types::{Digest, LedgerId, Record, Seq};
+use quorate_types::{Digest, LedgerId, Record, Seq, limits};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -175,38 +176,45 @@ pub fn finish(directory: &mut DataDirectory, was_damaged: bool) -> Result<(), Di
     unless_missing(gone).map_err(|error| DirectoryError::Io(file, error))
 }
 
-/// Takes `directory` from format 3 to format 4, and gives its `log` a salt. `records` are the
-/// records of the log. Does nothing if both are done.
+/// Takes `directory` from format 3 or 4 to format 5: gives its `log` a salt, and lets both stores write
+/// quick checksums. `records` are the records of the log.
 ///
 /// # Errors
 /// If the disk fails.
-pub fn salt_log<D: Disk>(
+pub fn upgrade<D: Disk>(
     directory: &mut DataDirectory,
-    log: &mut SegmentedLog<D>,
-    records: &[Record],
+    (log, records): (&mut SegmentedLog<D>, &[Record]),
+    blocks: &mut BlockStore<RealDisk>,
 ) -> Result<(), DirectoryError> {
-    directory.set_has_salted_log(true)?;
+    directory.set_format(limits::QUICK_STORE_FORMAT)?;
+    log.use_quick_checksums();
+    blocks.use_quick_checksums();
     if log.is_salted() { Ok(()) } else { log.add_salt(records).map_err(|error| log_failed(directory, error)) }
 }
 
-/// Takes `directory` from format 4 back to format 3. Leaves an older format as it is.
+/// Takes `directory` back to `format`, which is 3 or 4. Leaves an older format as it is.
 ///
 /// # Errors
 /// If the disk fails, or the log is damaged.
-pub fn unsalt_log(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), DirectoryError> {
-    if !directory.has_state_store() {
+pub fn downgrade_frames(
+    directory: &mut DataDirectory,
+    ledger: LedgerId,
+    format: u32,
+) -> Result<(), DirectoryError> {
+    if directory.format() < format {
         return Ok(());
     }
-    // An older program would ignore a block file that a crash has left halfway into its place.
     RealDisk::open(&directory.blocks())
-        .and_then(|mut blocks| finish_drafts(&mut blocks))
+        .and_then(|mut disk| blocks::downgrade(&mut disk, ledger))
         .map_err(|error| DirectoryError::Io(directory.blocks(), error))?;
     let rewrite = || {
         let (log, found) = SegmentedLog::open(RealDisk::open(&directory.log())?, ledger)?;
-        if log.is_salted() { log.remove_salt(&found.records) } else { Ok(()) }
+        log.downgrade(&found.records, format)
     };
-    rewrite().map_err(|error| log_failed(directory, error))?;
-    directory.set_has_salted_log(false)
+    if directory.format() > format {
+        rewrite().map_err(|error| log_failed(directory, error))?;
+    }
+    directory.set_format(format)
 }
 
 fn log_failed(directory: &DataDirectory, error: LogError) -> DirectoryError {
@@ -216,7 +224,7 @@ fn log_failed(directory: &DataDirectory, error: LogError) -> DirectoryError {
     }
 }
 
-/// Converts the state store in `directory` back to a state file, and removes the salt of the log,
+/// Converts the state store in `directory` back to a state file, and its frames to those of format 3,
 /// so that older programs can open the directory.
 ///
 /// # Errors
@@ -229,7 +237,7 @@ pub fn downgrade(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), 
     };
     if directory.has_state_store() {
         export(directory, ledger).map_err(failed)?;
-        unsalt_log(directory, ledger)?;
+        downgrade_frames(directory, ledger, limits::PAGED_STORE_FORMAT)?;
         directory.set_has_state_store(false)?;
     } else {
         // A restore writes `*.places` files, which an older program would not keep up to date.

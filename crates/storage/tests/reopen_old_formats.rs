@@ -20,7 +20,8 @@ fn files_in(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 #[test]
 fn read_only_directories_of_every_format_give_their_last_block() {
-    for sample in ["format-1/whole", "format-1/pruned", "format-3/paged", "format-4/paged"] {
+    for sample in ["format-1/whole", "format-1/pruned", "format-3/paged", "format-4/paged", "format-5/paged"]
+    {
         let place = tempfile::tempdir().unwrap();
         let archive = format!("{}/../../tests/ledgers/{sample}.tar.gz", env!("CARGO_MANIFEST_DIR"));
         let archive = flate2::read::GzDecoder::new(std::fs::File::open(archive).unwrap());

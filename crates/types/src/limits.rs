@@ -125,8 +125,11 @@ pub const MARKED_STORE_FORMAT: u32 = 2;
 /// allows marks (see `MARKED_STORE_FORMAT`).
 pub const PAGED_STORE_FORMAT: u32 = 3;
 /// The format version of a data directory whose log has a salt. In all else it equals
-/// [`PAGED_STORE_FORMAT`]. A node migrates its directory to this format at startup.
+/// [`PAGED_STORE_FORMAT`].
 pub const SALTED_STORE_FORMAT: u32 = 4;
+/// The format version of a data directory whose log and block files may have quick checksums. In all else it
+/// equals [`SALTED_STORE_FORMAT`]. A node migrates its directory to this format at startup.
+pub const QUICK_STORE_FORMAT: u32 = 5;
 
 /// The maximum length of a key, in bytes.
 #[deprecated(note = "use `rules::newest().max_key_bytes`")]

@@ -137,6 +137,7 @@ fn write_stores(testnet: &Path, history: &Path, blocks: u64, epochs: u64) -> Fal
     };
     let state_store = StateStore::open(Arc::new(disk("state")?), ledger, TreeSizes::default())?;
     let mut block_store = BlockStore::open(disk("blocks")?, ledger)?;
+    block_store.use_quick_checksums();
     let mut handovers = Handovers::new(disk("handovers")?, ledger);
     let mut machine = Machine::genesis_in(genesis, built_in_applications(), state_store.empty_tree())?;
 
@@ -204,6 +205,6 @@ fn write_stores(testnet: &Path, history: &Path, blocks: u64, epochs: u64) -> Fal
         stable_checkpoint: checkpoint.clone(),
         local_checkpoint: checkpoint,
     }])?;
-    members.store(&mut log, header.time, machine.versions())?;
+    members.store((&mut log, &mut block_store), header.time, machine.versions())?;
     Ok(last)
 }

@@ -76,10 +76,15 @@ fn a_ledger_of_format_3_opens_with_imitations_behind_the_end_of_its_log() {
     until("all replicas vote", || all_equal(&net));
     net.succeed(&["testnet", "down"]);
     let meta = || std::fs::read_to_string(net.dir().join("node0/data/META.toml")).unwrap();
-    assert!(meta().contains("format = 4"));
+    assert!(meta().contains("format = 5"));
 
-    assert_eq!(net.json(&["node", "downgrade", "--dir", "node0", "--store-format", "3"])["format"], 3);
-    assert!(meta().contains("format = 3"));
+    for (asked, format) in [("4", 4), ("3", 3), ("4", 3)] {
+        assert_eq!(
+            net.json(&["node", "downgrade", "--dir", "node0", "--store-format", asked])["format"],
+            format
+        );
+        assert!(meta().contains(&format!("format = {format}")));
+    }
     net.succeed(&["testnet", "up", "--detach"]);
     until("all replicas vote again", || all_equal(&net));
 }

@@ -47,7 +47,7 @@ fn a_raise_needs_every_member_and_outlives_restarts_and_lost_disks() {
     // declaration. Node3 made no declaration, so it can still go back to an older program.
     assert!(meta(&net, 0).contains("[[rules]]") && !meta(&net, 3).contains("[[rules]]"));
     net.succeed(&["node", "downgrade", "--dir", "node3"]);
-    assert!(meta(&net, 3).contains("format = 1") && meta(&net, 0).contains("format = 4"));
+    assert!(meta(&net, 3).contains("format = 1") && meta(&net, 0).contains("format = 5"));
     net.succeed(&["testnet", "start", "3"]);
     until("all vote", || net.status().0);
     let raised = net.json(&["rules", "raise", "--to", "2"]);

@@ -10,9 +10,13 @@ use support::harness::{Net, Place, all_equal, copy, until, words};
 /// Makes each stored ledger a clone, which needs no address of the original to be free.
 #[test]
 fn the_stored_ledgers_of_every_format_can_be_reopened() {
-    for (format, name) in
-        [("format-1", "whole"), ("format-1", "pruned"), ("format-3", "paged"), ("format-4", "paged")]
-    {
+    for (format, name) in [
+        ("format-1", "whole"),
+        ("format-1", "pruned"),
+        ("format-3", "paged"),
+        ("format-4", "paged"),
+        ("format-5", "paged"),
+    ] {
         let place = Place::new();
         let net = place.unpacked(format, name);
         let verified = json(&net, "verify node0");

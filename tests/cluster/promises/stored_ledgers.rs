@@ -88,6 +88,11 @@ fn a_ledger_of_format_4_opens_whole_and_goes_on() {
     opens_whole_and_goes_on(&Place::new(), "format-4");
 }
 
+#[test]
+fn a_ledger_of_format_5_opens_whole_and_goes_on() {
+    opens_whole_and_goes_on(&Place::new(), "format-5");
+}
+
 /// The stored ledger for this test contains a topic and several index files. It also has sealed
 /// block files, to which the replica no longer appends.
 fn opens_whole_and_goes_on(place: &Place, format: &str) {

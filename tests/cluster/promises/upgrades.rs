@@ -97,9 +97,10 @@ impl<'p> Mixed<'p> {
     /// Replaces the program of a replica, as docs/operate/upgrading.md describes.
     fn upgrade(&mut self, node: usize, which: &str) {
         self.stop(node);
-        if which == OLD && !old_is_0_2_or_later() {
+        if which == OLD {
             assert_eq!(self.ends(node, OLD).code(), Some(9), "the old program refuses the new format");
-            let (dir, format) = (format!("node{node}"), if old_knows_raises() { "3" } else { "1" });
+            let older = if old_knows_raises() { "3" } else { "1" };
+            let (dir, format) = (format!("node{node}"), if old_is_0_2_or_later() { "4" } else { older });
             self.net.succeed(&["node", "downgrade", "--dir", &dir, "--store-format", format]);
         }
         self.run(node, which);

@@ -12,7 +12,7 @@ use quorate_codec::Caps;
 use quorate_crypto::Ed25519Verifier;
 use quorate_ledger::ResumedTransfer;
 use quorate_pbft::Recovered;
-use quorate_storage::migration::salt_log;
+use quorate_storage::migration::upgrade;
 use quorate_storage::recovery::{OpenedEpoch, RecoveryError, open_epoch, recover, stable_certificate};
 use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, TransferFile};
 use quorate_types::{BlockCertificate, Members, Record};
@@ -104,7 +104,7 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
             (&mut log, &mut found.records),
         )?,
     };
-    salt_log(&mut directory, &mut log, &found.records)?;
+    upgrade(&mut directory, (&mut log, &found.records), &mut stores.blocks)?;
     let ledger_stores = (&mut stores.blocks, &stores.machine);
     let OpenedEpoch { members, records } =
         open_epoch(&mut log, &mut handovers, &Ed25519Verifier, ledger_stores, found.records)?;

@@ -1,6 +1,6 @@
 //! Converts data directories between formats. The old formats 1 and 2 keep the state in a single
 //! file. At startup, a node converts a directory in an old format to the current format.
-//! `downgrade` converts a directory back to format 1, and `downgrade_log` to format 3.
+//! `downgrade` converts a directory back to format 1, and `downgrade_frames` to format 3 or 4.
 
 use crate::config::FileConfig;
 use crate::error::NodeError;
@@ -90,14 +90,14 @@ pub fn downgrade(config: &FileConfig) -> Result<Downgrade, NodeError> {
     Ok(Downgrade::Done)
 }
 
-/// Converts the data directory of a stopped node back to format 3. A directory of an older format
-/// stays as it is. Returns the format that the directory has.
+/// Converts the data directory of a stopped node back to `format`, which is 3 or 4. A directory of an
+/// older format stays as it is. Returns the format that the directory has.
 ///
 /// # Errors
 /// If the directory is in use or damaged, or the disk fails.
-pub fn downgrade_log(config: &FileConfig) -> Result<u32, NodeError> {
+pub fn downgrade_frames(config: &FileConfig, format: u32) -> Result<u32, NodeError> {
     let keys = Keys::load(config)?;
     let mut directory = DataDirectory::open(&config.node.dir, &keys.identities())?;
-    migration::unsalt_log(&mut directory, keys.trust().ledger())?;
+    migration::downgrade_frames(&mut directory, keys.trust().ledger(), format)?;
     Ok(directory.format())
 }

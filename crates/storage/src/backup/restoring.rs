@@ -127,7 +127,7 @@ pub fn restore(
         let directory = data.join("wal");
         let (log, _) = SegmentedLog::open(at(&directory, RealDisk::open(&directory))?, ledger)?;
         // The restored directory has store format 1 or 2 until a node migrates it.
-        log.remove_salt(&[anchor])?;
+        log.downgrade(&[anchor], quorate_types::limits::STORE_FORMAT)?;
     }
     Ok(upto)
 }

@@ -126,7 +126,7 @@ pub(super) fn replace<D: Disk>(disk: &mut D, old: u64, new: u64) -> io::Result<(
 }
 
 /// Completes an interrupted [`replace`], and removes incomplete drafts.
-pub(crate) fn finish<D: Disk>(disk: &mut D) -> io::Result<()> {
+pub(super) fn finish<D: Disk>(disk: &mut D) -> io::Result<()> {
     let names = disk.list()?;
     for name in &names {
         let Some((new, old)) = name.split_once(REPLACES) else { continue };

@@ -59,6 +59,14 @@ impl Framing {
         }
     }
 
+    /// The binding of the frames that follow a header with `binding`.
+    pub(super) fn bind(&self, binding: FrameBinding) -> FrameBinding {
+        match self {
+            Self::Salted(salt) => binding.with_salt(*salt),
+            Self::Plain => binding,
+        }
+    }
+
     /// The size of the frames for `payloads`.
     pub(super) fn size_of(&self, payloads: &[Payload]) -> usize {
         payloads.iter().map(|payload| self.prefix().len() + frame::OVERHEAD + payload.bytes).sum()
@@ -77,7 +85,7 @@ impl<'a> Frames<'a> {
     pub(super) fn at(&self, offset: usize) -> Option<Frame<'a>> {
         let prefix = self.framing.prefix();
         let is_ours = self.bytes.get(offset..)?.starts_with(prefix);
-        is_ours.then(|| self.binding.read(self.bytes, offset + prefix.len()))?
+        is_ours.then(|| self.framing.bind(self.binding).read(self.bytes, offset + prefix.len()))?
     }
 
     /// The length and the mark that the frame at `offset` claims to have.

@@ -240,7 +240,7 @@ fn a_downgrade_completes_the_replacement_of_a_block_file() {
     let bytes = blocks.read(old).unwrap();
     blocks.rename(old, &format!("{new}.replaces.{old}")).unwrap();
     blocks.create("fetched.new", 1).unwrap();
-    unsalt_log(&mut directory, ledger).unwrap();
+    downgrade_frames(&mut directory, ledger, 3).unwrap();
     assert_eq!(blocks.list().unwrap(), [new]);
     assert!(blocks.read(new).unwrap() == bytes);
 }

@@ -6,7 +6,7 @@ use quorate_client::governance::joiner;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_ledger::{SealedBlock, Versions};
 use quorate_proof::TrustRoot;
-use quorate_storage::{DataDirectory, Identity, RealDisk, SegmentedLog, migration};
+use quorate_storage::{BlockStore, DataDirectory, Identity, RealDisk, SegmentedLog, migration};
 use quorate_types::{
     Approval, BlockCertificate, CertificateKind, Change, Declaration, Epoch, Governance, LedgerId,
     LedgerTime, Raise, RaiseTarget, Ready, ReplicaId, Seq, Signature, raise,
@@ -118,7 +118,7 @@ impl<'t> Members<'t> {
     /// Writes the present keys, and marks the data directories as nodes would have done by `time`.
     pub(super) fn store(
         self,
-        log: &mut SegmentedLog<RealDisk>,
+        (log, blocks): (&mut SegmentedLog<RealDisk>, &mut BlockStore<RealDisk>),
         time: LedgerTime,
         versions: Versions,
     ) -> Fallible<()> {
@@ -129,7 +129,7 @@ impl<'t> Members<'t> {
             }
             data.rebind(&keys.identity(self.trust.ledger()))?;
             migration::finish(&mut data, false)?;
-            migration::salt_log(&mut data, log, &[])?;
+            migration::upgrade(&mut data, (log, &[]), blocks)?;
             data.mark_as_of(time, &[(raise::LEDGER, versions.ledger)])?;
         }
         Ok(())

@@ -56,8 +56,8 @@ pub(crate) enum Node {
     },
     /// Convert a stopped node's data directory to an older store format, which older releases can read
     Downgrade {
-        /// The store format. Format 3 is also possible after a raise of the rules
-        #[arg(long, value_name = "N", default_value = "1", value_parser = ["1", "3"])]
+        /// The store format: 4 for versions 0.2.0 and 0.3.0. Formats 3 and 4 are also possible after a raise of the rules
+        #[arg(long, value_name = "N", default_value = "1", value_parser = ["1", "3", "4"])]
         store_format: String,
         #[command(flatten)]
         file: NodeFile,
@@ -131,8 +131,8 @@ fn bad_log_level(why: String) -> Failure {
 pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) -> Result {
     let config = config_of(context, file)?;
     let dir = config.node.dir.display().to_string();
-    let format = if store_format == "3" {
-        quorate_node::downgrade_log(&config)?
+    let format = if let Ok(format @ 3..) = store_format.parse() {
+        quorate_node::downgrade_frames(&config, format)?
     } else if let Downgrade::NewerRules(mark) = quorate_node::downgrade(&config)? {
         let why = format!(
             "this member has declared itself ready for version {} of the rules, but no release that uses \
@@ -140,7 +140,7 @@ pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) 
             mark.version
         );
         return Err(Failure::input(format!("{dir} cannot go back to store format 1"), why)
-            .fix("keep this program, or go back only to store format 3 with --store-format 3"));
+            .fix("keep this program, or go back less far with --store-format 3 or --store-format 4"));
     } else {
         1
     };

@@ -140,7 +140,7 @@ fn a_log_gains_and_loses_its_salt_whole_at_every_disk_operation() {
             disk.fail_at(disk.operations() + at);
             let converted =
                 open(&disk).and_then(
-                    |(mut log, found)| if salted { log.remove_salt(&found) } else { log.add_salt(&found) },
+                    |(mut log, found)| if salted { log.downgrade(&found, 3) } else { log.add_salt(&found) },
                 );
             disk.crash(way);
             let (log, found) = open(&disk).unwrap();
