@@ -46,6 +46,14 @@ pub trait Disk {
     /// If the file exists or the disk fails.
     fn create(&mut self, name: &str, len: u64) -> io::Result<()>;
 
+    /// Like [`Disk::create`], but need not write the zeros. A later write may then find the disk full.
+    ///
+    /// # Errors
+    /// If the file exists or the disk fails.
+    fn create_sparse(&mut self, name: &str, len: u64) -> io::Result<()> {
+        self.create(name, len)
+    }
+
     /// Writes `bytes` to the file `name` at `offset`. The bytes are durable after the next
     /// [`Disk::sync`].
     ///
@@ -209,6 +217,11 @@ impl Disk for RealDisk {
         }
         self.open.insert(name.to_owned(), file);
         Ok(())
+    }
+
+    fn create_sparse(&mut self, name: &str, len: u64) -> io::Result<()> {
+        self.create(name, 0)?;
+        self.file(name)?.set_len(len)
     }
 
     fn write_at(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {

@@ -44,6 +44,8 @@ const SPARES: [&str; 8] = [
 /// How many bytes of records may wait in memory for the next sync. Above this limit, the log writes
 /// and syncs the records immediately.
 const MAX_PENDING_BYTES: usize = 4 * 1024 * 1024;
+/// For writes of more than this size, the zeros of a new segment cost more than they save in syncs.
+const LARGE_WRITE_BYTES: usize = 32 * 1024;
 
 /// Why the log cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -240,6 +242,7 @@ impl<D: Disk> SegmentedLog<D> {
         let size = self.segment_size.max(need + HEADER_BYTES);
         match self.spares_on_disk()?.pop().filter(|_| size == self.segment_size) {
             Some(spare) => self.disk.rename(&spare, &name)?,
+            None if need > LARGE_WRITE_BYTES => self.disk.create_sparse(&name, size as u64)?,
             None => self.disk.create(&name, size as u64)?,
         }
         self.segment_bytes = size;
@@ -252,11 +255,13 @@ impl<D: Disk> SegmentedLog<D> {
 
     /// Writes the frames in `buffer` into the current segment, and syncs it.
     fn flush(&mut self) -> Result<(), LogError> {
-        let bytes = std::mem::take(&mut self.buffer);
         let name = name_of(self.segment);
-        self.disk.write_at(&name, self.offset as u64, &bytes)?;
+        self.disk.write_at(&name, self.offset as u64, &self.buffer)?;
         self.disk.sync(&name)?;
-        self.offset += bytes.len();
+        self.offset += self.buffer.len();
+        // New memory for each write would cost page faults.
+        self.buffer.clear();
+        self.buffer.shrink_to(MAX_PENDING_BYTES);
         self.synced = Position { file: self.segment, offset: self.offset };
         self.unmarked = true;
         Ok(())

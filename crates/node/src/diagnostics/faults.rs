@@ -60,6 +60,10 @@ impl Disk for LogDisk {
         self.disk.create(name, len)
     }
 
+    fn create_sparse(&mut self, name: &str, len: u64) -> io::Result<()> {
+        self.disk.create_sparse(name, len)
+    }
+
     fn write_at(&mut self, name: &str, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.disk.write_at(name, offset, bytes)
     }
