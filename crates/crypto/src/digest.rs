@@ -47,6 +47,19 @@ fn by_sha2(parts: &[&[u8]]) -> Digest {
     Digest(hasher.finalize().into())
 }
 
+/// The SHA-512 of the concatenation of `parts`. `ring` has vector code for Intel's processors.
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn sha512_of(parts: &[&[u8]]) -> [u8; 64] {
+    let mut hasher = ring::digest::Context::new(&ring::digest::SHA512);
+    parts.iter().for_each(|part| hasher.update(part));
+    hasher.finish().as_ref().try_into().expect("a SHA-512 has 64 bytes")
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+pub(crate) fn sha512_of(parts: &[&[u8]]) -> [u8; 64] {
+    parts.iter().fold(sha2::Sha512::new(), |hasher, part| hasher.chain_update(part)).finalize().into()
+}
+
 /// The longest input of [`sha256_short`].
 pub(crate) const MAX_SHORT_BYTES: usize = 119;
 

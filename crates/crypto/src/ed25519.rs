@@ -3,6 +3,7 @@
 //! strict rule of RFC 8032.
 
 mod known_keys;
+mod multiples;
 
 pub use known_keys::MemberVerifier;
 
@@ -22,7 +23,7 @@ pub struct Ed25519Verifier;
 
 impl Verifier for Ed25519Verifier {
     fn verify(&self, claims: &[Claim]) -> Vec<bool> {
-        verify_singly(claims, &accepted_in_batch(claims, verify_batch))
+        verify_singly(claims, &accepted_in_batch(claims, vec![false; claims.len()], verify_batch))
     }
 }
 
@@ -34,15 +35,20 @@ fn strict_key(key: &PublicKey) -> Option<VerifyingKey> {
     VerifyingKey::from_bytes(&key.0).ok()
 }
 
-/// Returns, for each claim, whether batch verification proved its signature valid. Only the claims
+/// Adds to `accepted` the claims whose signatures batch verification proves valid. Only the claims
 /// with the ZIP-215 rule go into the batch, because the strict rule does not allow batch
 /// verification. The callback `all_valid` verifies the batch. A `false` in the result means that
 /// the claim must still be verified on its own.
-fn accepted_in_batch(claims: &[Claim], all_valid: impl FnOnce(&[&Claim]) -> bool) -> Vec<bool> {
-    let is_in_batch = |claim: &Claim| claim.rule == Rule::Zip215;
-    let batch: Vec<&Claim> = claims.iter().filter(|claim| is_in_batch(claim)).collect();
+fn accepted_in_batch(
+    claims: &[Claim],
+    accepted: Vec<bool>,
+    all_valid: impl FnOnce(&[&Claim]) -> bool,
+) -> Vec<bool> {
+    let open =
+        claims.iter().zip(&accepted).filter_map(|(claim, is_accepted)| (!is_accepted).then_some(claim));
+    let batch: Vec<&Claim> = open.filter(|claim| claim.rule == Rule::Zip215).collect();
     let holds = batch.len() > 1 && all_valid(&batch);
-    claims.iter().map(|claim| holds && is_in_batch(claim)).collect()
+    claims.iter().zip(accepted).map(|(claim, was)| was || (holds && claim.rule == Rule::Zip215)).collect()
 }
 
 /// Verifies the signatures in `claims` one by one, and returns whether each is valid. A claim whose

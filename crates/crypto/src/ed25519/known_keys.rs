@@ -5,28 +5,31 @@
 //! never reject one. If they do not accept it, `ed25519-zebra` or `ed25519-dalek` makes the final
 //! decision.
 
+use super::multiples::Multiples;
 use super::{accepted_in_batch, coefficients, verify_singly};
 use crate::claim::{Claim, Verifier};
+use crate::digest::sha512_of;
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
 use curve25519_dalek::edwards::CompressedEdwardsY;
 use curve25519_dalek::traits::{IsIdentity, VartimeMultiscalarMul};
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use quorate_types::{Members, PublicKey};
 use rand_core::Rng;
-use sha2::{Digest, Sha512};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 /// How many decoded keys of clients a verifier keeps. When it has this many, it forgets them all.
 const MAX_CLIENT_KEYS: usize = 4_096;
 
-/// Gives the same verdicts as [`Ed25519Verifier`](super::Ed25519Verifier), but faster. It keeps the
-/// members' vote keys and the keys of recent clients in decoded form. This saves time because
-/// decoding a key costs about half as much as verifying one signature in a batch.
+static OF_BASE: LazyLock<Multiples> = LazyLock::new(|| Multiples::of(ED25519_BASEPOINT_POINT));
+
+/// Gives the same verdicts as [`Ed25519Verifier`](super::Ed25519Verifier), but faster. It keeps
+/// multiples of the members' vote keys, and the keys of recent clients in decoded form.
+/// Decoding a key costs about half as much as verifying one signature in a batch.
 #[derive(Debug)]
 pub struct MemberVerifier {
-    /// The members' decoded vote keys, except for keys that are malformed or of small order.
-    members: BTreeMap<PublicKey, EdwardsPoint>,
+    /// The members' vote keys, except for keys that are malformed or of small order.
+    members: BTreeMap<PublicKey, Multiples>,
     clients: Mutex<BTreeMap<PublicKey, EdwardsPoint>>,
 }
 
@@ -43,12 +46,8 @@ impl Terms {
     fn of(claim: &Claim) -> Option<Self> {
         let (r, s) = (*claim.signature.0.first_chunk()?, *claim.signature.0.last_chunk()?);
         let s = Scalar::from_canonical_bytes(s).into_option()?;
-        let hash = Sha512::new().chain_update(r).chain_update(claim.key.0).chain_update(&claim.message);
-        Some(Self {
-            r: CompressedEdwardsY(r),
-            s,
-            k: Scalar::from_bytes_mod_order_wide(&hash.finalize().into()),
-        })
+        let k = Scalar::from_bytes_mod_order_wide(&sha512_of(&[&r, &claim.key.0, &claim.message]));
+        Some(Self { r: CompressedEdwardsY(r), s, k })
     }
 }
 
@@ -57,7 +56,7 @@ impl MemberVerifier {
     pub fn new(members: &Members) -> Self {
         let decoded = |key: PublicKey| {
             let point = CompressedEdwardsY(key.0).decompress().filter(|point| !point.is_small_order())?;
-            Some((key, point))
+            Some((key, Multiples::of(point)))
         };
         let members = members.iter().filter_map(|(_, member)| decoded(member.vote)).collect();
         Self { members, clients: Mutex::default() }
@@ -70,7 +69,7 @@ impl MemberVerifier {
     fn accepted_of_members<'a>(&self, claims: impl Iterator<Item = (usize, &'a Claim)>) -> Vec<usize> {
         let solve = |(at, claim): (usize, &Claim)| {
             let (key, Terms { r, s, k }) = (self.members.get(&claim.key)?, Terms::of(claim)?);
-            let point = EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &-key, &s);
+            let point = OF_BASE.times(&s) - key.times(&k);
             (!point.is_small_order()).then_some(((at, r), point))
         };
         let (claimed, points): (Vec<_>, Vec<_>) = claims.filter_map(solve).unzip();
@@ -111,7 +110,7 @@ impl MemberVerifier {
 
     fn decoded(&self, key: &PublicKey) -> Option<EdwardsPoint> {
         let clients = || self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(point) = self.members.get(key).copied().or_else(|| clients().get(key).copied()) {
+        if let Some(point) = clients().get(key).copied() {
             return Some(point);
         }
         let point = CompressedEdwardsY(key.0).decompress()?;
@@ -126,10 +125,11 @@ impl MemberVerifier {
 
 impl Verifier for MemberVerifier {
     fn verify(&self, claims: &[Claim]) -> Vec<bool> {
-        let mut accepted = accepted_in_batch(claims, |batch| self.sum_holds(batch) == Some(true));
-        for at in self.accepted_of_members(claims.iter().enumerate().filter(|(at, _)| !accepted[*at])) {
+        let mut accepted = vec![false; claims.len()];
+        for at in self.accepted_of_members(claims.iter().enumerate()) {
             accepted[at] = true;
         }
+        let accepted = accepted_in_batch(claims, accepted, |batch| self.sum_holds(batch) == Some(true));
         verify_singly(claims, &accepted)
     }
 }
