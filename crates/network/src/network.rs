@@ -470,7 +470,12 @@ pub(crate) fn transport(caps: &[usize; 3]) -> Arc<TransportConfig> {
     // proposal needs only a sixth as many packets.
     let mut probing = quinn::MtuDiscoveryConfig::default();
     probing.upper_bound(JUMBO_PAYLOAD_BYTES);
+    // Most acknowledgements can then ride on votes. With a higher threshold, a small congestion window would
+    // wait for the timer of the peer.
+    let mut acks = quinn::AckFrequencyConfig::default();
+    acks.ack_eliciting_threshold(VarInt::from_u32(6));
     transport
+        .ack_frequency_config(Some(acks))
         .mtu_discovery_config(Some(probing))
         .max_concurrent_bidi_streams(1u8.into())
         .max_concurrent_uni_streams(3u8.into())
