@@ -293,6 +293,11 @@ impl Outbox {
         self.urgent || self.compaction.is_some()
     }
 
+    /// D7: whether this outbox has only records on which nothing depends yet.
+    pub fn can_wait(&self) -> bool {
+        self.early.is_empty() && self.effects.is_empty() && !self.needs_sync()
+    }
+
     /// D1: returns the effects if this outbox has nothing to write to the log. The host need not
     /// sync for these effects, but must still perform the effects of all earlier outboxes first.
     ///

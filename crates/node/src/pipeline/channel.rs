@@ -59,7 +59,17 @@ impl<T> Sender<T> {
     /// Returns the item if the receiver is dropped.
     pub(crate) fn send(&self, item: T) -> Result<(), T> {
         let state = self.wait_for_room(self.0.capacity);
-        self.push(state, item)
+        self.push(state, item, true)
+    }
+
+    /// Like [`Sender::send`], but lets the receiver sleep on, unless the channel is then full.
+    ///
+    /// # Errors
+    /// Returns the item if the receiver is dropped.
+    pub(crate) fn send_quietly(&self, item: T) -> Result<(), T> {
+        let state = self.wait_for_room(self.0.capacity);
+        let fills = state.items.len() + 1 >= self.0.capacity;
+        self.push(state, item, fills)
     }
 
     /// Waits until fewer than `limit` items are in the channel, or the receiver is dropped.
@@ -79,15 +89,15 @@ impl<T> Sender<T> {
     /// Returns the item if the channel is full or the receiver is dropped.
     pub(crate) fn try_send(&self, item: T) -> Result<(), T> {
         let state = lock(&self.0.state);
-        if state.items.len() >= self.0.capacity { Err(item) } else { self.push(state, item) }
+        if state.items.len() >= self.0.capacity { Err(item) } else { self.push(state, item, true) }
     }
 
-    fn push(&self, mut state: MutexGuard<'_, State<T>>, item: T) -> Result<(), T> {
+    fn push(&self, mut state: MutexGuard<'_, State<T>>, item: T, wakes: bool) -> Result<(), T> {
         if state.closed {
             return Err(item);
         }
         state.items.push_back(item);
-        let receiver_sleeps = std::mem::take(&mut state.receiver_sleeps);
+        let receiver_sleeps = wakes && std::mem::take(&mut state.receiver_sleeps);
         drop(state);
         if receiver_sleeps {
             self.0.filled.notify_one();

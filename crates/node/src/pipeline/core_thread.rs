@@ -3,7 +3,7 @@
 //! The core thread passes the turns to the log thread.
 
 use crate::diagnostics::stall::{StallWatch, sentence};
-use crate::pipeline::channel::{Receiver, Sender, post};
+use crate::pipeline::channel::{Receiver, Sender};
 use crate::pipeline::dispatch::Dispatcher;
 use crate::pipeline::inputs::{Checked, CoreInput, Explanation};
 use crate::pipeline::pair::{self, needed_in_touch};
@@ -244,7 +244,8 @@ impl<S: Signer> CoreThread<S> {
             Ok(effects) => effects.into_iter().for_each(|effect| self.dispatcher.apply(effect)),
             Err(outbox) => {
                 self.handed_over += 1;
-                post(&self.log, outbox);
+                // Records for which nothing waits go to the log with the next outbox that needs a sync (D7).
+                let _ = if outbox.can_wait() { self.log.send_quietly(outbox) } else { self.log.send(outbox) };
             }
         }
     }

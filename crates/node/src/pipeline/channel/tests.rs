@@ -62,3 +62,21 @@ fn a_sender_waits_for_room_until_the_receiver_is_dropped() {
     });
     assert_eq!(sender.try_send(5), Err(5));
 }
+
+#[test]
+fn a_quiet_item_waits_for_the_next_one_unless_it_fills_the_channel() {
+    for capacity in [2, 9] {
+        let (sender, receiver) = bounded(capacity);
+        let sleeps = || lock(&receiver.0.state).receiver_sleeps;
+        scope(|scope| {
+            let taker = scope.spawn(|| (receiver.recv(), receiver.recv()));
+            while !sleeps() {
+                yield_now();
+            }
+            sender.send_quietly(1).unwrap();
+            assert!(sleeps() && lock(&receiver.0.state).items.len() == 1);
+            if capacity == 2 { sender.send_quietly(2) } else { sender.send(2) }.unwrap();
+            assert_eq!(taker.join().unwrap(), (Some(1), Some(2)));
+        });
+    }
+}
