@@ -24,6 +24,8 @@ const LARGE_BATCH_BYTES: usize = 64 * 1024;
 /// If fewer than `expected / STRAGGLER_DIVISOR` requests are waiting, the primary treats them as
 /// stragglers: late arrivals that are too few to justify a block of their own.
 const STRAGGLER_DIVISOR: usize = 8;
+/// If the pool had this many requests at each recent block, its clients are no burst. They have only paused.
+const STEADY_REQUESTS: usize = 32;
 /// From this round trip on, a block spends more time on the way than its fixed cost takes.
 const LONG_LINK: Duration = Duration::from_millis(20);
 
@@ -218,7 +220,9 @@ impl<S: Signer> Replica<S> {
             None => {
                 self.batch_timer.over = true;
                 // An idle primary has waited in vain, so the next blocks must not wait for the same clients.
-                if !is_answering && self.batch_timer.since.is_some_and(|(_, before)| waiting <= before) {
+                let is_steady = self.batch_timer.pool_sizes.iter().all(|size| *size >= STEADY_REQUESTS);
+                let is_quiet = self.batch_timer.since.is_some_and(|(_, before)| waiting <= before);
+                if !is_answering && is_quiet && !is_steady {
                     self.batch_timer.pool_sizes = self.batch_timer.pool_sizes.map(|size| size.min(waiting));
                 }
             }

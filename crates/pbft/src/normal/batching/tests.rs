@@ -116,6 +116,26 @@ fn n1_a_single_client_is_soon_served_at_once_again() {
 }
 
 #[test]
+fn n1_one_pause_of_many_clients_does_not_shrink_the_next_block() {
+    let mut cluster = busy_cluster();
+    let settle = |cluster: &mut Cluster| {
+        for _ in 0..20 {
+            cluster.advance(STEP);
+            cluster.deliver_all();
+        }
+    };
+    for number in 1..=5 {
+        send(&mut cluster, 0..40, number);
+        settle(&mut cluster);
+    }
+    send(&mut cluster, 0..1, 6);
+    settle(&mut cluster);
+    let before = proposed(&cluster);
+    send(&mut cluster, 1..40, 6);
+    assert_eq!(proposed(&cluster), before, "the primary still expects 40 requests");
+}
+
+#[test]
 fn n1_a_few_large_requests_share_a_block_but_a_single_one_does_not_wait() {
     let send = |cluster: &mut Cluster, number| {
         let mut transaction = transaction(0, number).transaction;
