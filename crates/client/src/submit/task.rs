@@ -71,6 +71,8 @@ pub(crate) struct SubmitTask {
     /// The submissions of each transaction. Several callers may submit the same transaction.
     submissions: HashMap<TransactionId, Vec<Submission>>,
     preferred: usize,
+    /// The gateway that was preferred first, usually the primary. Any other one must forward each transaction.
+    home: usize,
     /// The smoothed time from the first attempt to the outcome. A gateway that is asked second seems faster.
     usual: Duration,
     /// How many transactions were submitted so far.
@@ -97,6 +99,7 @@ impl SubmitTask {
             routes,
             submissions: HashMap::new(),
             preferred,
+            home: preferred,
             usual: Duration::ZERO,
             submitted: 0,
             samples: 0,
@@ -156,8 +159,9 @@ impl SubmitTask {
             }
         }
         let moved: Vec<Option<usize>> = urls.iter().map(|url| self.index_of(url)).collect();
-        let preferred = moved.get(self.preferred).copied().flatten().unwrap_or(self.preferred);
-        self.preferred = preferred % self.routes.len().max(1);
+        for index in [&mut self.preferred, &mut self.home] {
+            *index = moved.get(*index).copied().flatten().unwrap_or(*index) % self.routes.len().max(1);
+        }
         for Submission { attempts, .. } in self.submissions.values_mut().flatten() {
             attempts.renumber(&moved);
         }
@@ -261,7 +265,7 @@ impl SubmitTask {
                         route.record_latency(sample);
                     }
                 }
-                self.prefer_the_fastest();
+                self.prefer_the_fastest(index);
                 self.finish(id, outcome);
             }
             Err(why) => {
@@ -365,9 +369,17 @@ impl SubmitTask {
         (self.preferred + usize::try_from(step).unwrap_or(0)) % self.routes.len()
     }
 
-    /// Switches to the fastest gateway if it is more than twice as fast as the preferred one.
-    fn prefer_the_fastest(&mut self) {
+    /// Switches to the fastest gateway if it is more than twice as fast as the preferred one. One slow block
+    /// can cause that, so the client returns home once that gateway has `answered`, and is no slower.
+    fn prefer_the_fastest(&mut self, answered: usize) {
         let latency = |route: &Route| route.latency.unwrap_or(Duration::MAX);
+        let home = &self.routes[self.home];
+        if answered == self.home
+            && home.invalid_answers == 0
+            && latency(home) <= latency(&self.routes[self.preferred])
+        {
+            self.preferred = self.home;
+        }
         let honest = self.routes.iter().enumerate().filter(|(_, route)| route.invalid_answers == 0);
         if let Some((fastest, route)) = honest.min_by_key(|(_, route)| latency(route))
             && latency(route).saturating_mul(2) < latency(&self.routes[self.preferred])

@@ -38,6 +38,24 @@ async fn v12_samples_go_to_every_other_gateway() {
     assert_eq!(asked.len(), 4);
 }
 
+#[tokio::test]
+async fn a_client_returns_to_the_primary_after_a_slow_block() {
+    let (routes, _waiting) = routes(4);
+    let mut task = task(routes);
+    let answer = |task: &mut SubmitTask, gateway: usize, ms| {
+        task.routes[gateway].latency = Some(Duration::from_millis(ms));
+        task.prefer_the_fastest(gateway);
+        task.preferred
+    };
+    let answers = [(0, 4), (1, 5), (0, 11), (0, 6), (0, 5)];
+    assert_eq!(answers.map(|(gateway, ms)| answer(&mut task, gateway, ms)), [0, 0, 1, 1, 0]);
+    task.on_closed(0, "it is down");
+    let other = task.preferred;
+    assert_ne!(answer(&mut task, other, 6), 0, "its old latency proves nothing");
+    task.on_invalid_answer(0);
+    assert_ne!(answer(&mut task, 0, 1), 0);
+}
+
 /// A submission ends when enough gateways refuse it for the same reason. It also ends when all
 /// gateways have refused it for different reasons, because no gateway is left to ask.
 #[tokio::test]
