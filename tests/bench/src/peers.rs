@@ -182,19 +182,19 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<Report, String> {
     Ok(Report { text, broken })
 }
 
-/// The writes per second that `clients` get from a new ledger, with values of `size` bytes. `kind` must
+/// Lets `clients` write to a new ledger, with values of `size` bytes. `kind` must
 /// be one of Quorate's systems.
-pub(crate) fn rate(
+pub(crate) fn sample(
     program: &Path,
     kind: Kind,
     clients: usize,
     size: usize,
     duration: Duration,
-) -> Result<f64, String> {
+) -> Result<crate::writers::Sample, String> {
     let system =
         System { kind, old: false, reads: false, program: Program::quorate(program)?, settings: Vec::new() };
     let runtime = Runtime::new().map_err(|why| why.to_string())?;
-    Ok(runtime.block_on(system.measure(Case { clients, size }, 0, duration))?.writes_per_second)
+    runtime.block_on(system.measure(Case { clients, size }, 0, duration))
 }
 
 /// Measures one case. The systems take turns, and their order is reversed after each run.
