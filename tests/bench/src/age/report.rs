@@ -10,9 +10,8 @@ use std::fmt::Write as _;
 const RESTORE_FACTOR: f64 = 3.0;
 /// How many times as long as in the first ledger a member of the last one may take to vote again.
 const VOTING_FACTOR: f64 = 2.0;
-/// How much more memory it may need. It may read its newest block file whole, and how full that is depends
-/// on where the ledger happens to end.
-const BLOCK_FILE_MIB: f64 = 64.0;
+/// How much more memory it may need. Two runs on one ledger differ by a few MiB.
+const NOISE_MIB: f64 = 16.0;
 
 /// What was measured on one ledger.
 pub(super) struct Column {
@@ -43,7 +42,7 @@ impl Column {
 pub(super) fn growth(columns: &[Column], name: &str) -> Option<String> {
     let (first, last) = (columns.first()?.get(name)?, columns.last()?.get(name)?);
     let (factor, more_mib) = (last.seconds / first.seconds, last.peak_mib? - first.peak_mib?);
-    (factor > VOTING_FACTOR || more_mib > BLOCK_FILE_MIB)
+    (factor > VOTING_FACTOR || more_mib > NOISE_MIB)
         .then(|| format!("\"{name}\" takes {factor:.1} times as long, and {more_mib:.0} MiB more"))
 }
 
@@ -108,12 +107,12 @@ mod tests {
     }
 
     #[test]
-    fn a_way_back_may_take_twice_the_time_and_one_block_file_more() {
+    fn a_way_back_may_take_twice_the_time_and_hardly_more_memory() {
         for name in WAYS_BACK.map(|way| way.votes) {
             let figure = |seconds, mib| Figure { name, seconds, peak_mib: Some(mib) };
             let column = |figure| Column { blocks: 1, disk_mib: 1.0, figures: vec![figure] };
             let judged = |last| judge(&[column(figure(1.0, 50.0)), last]).len();
-            let [level, slow, large] = [figure(2.0, 114.0), figure(2.1, 50.0), figure(1.0, 115.0)];
+            let [level, slow, large] = [figure(2.0, 66.0), figure(2.1, 50.0), figure(1.0, 67.0)];
             assert_eq!([level, slow, large].map(column).map(judged), [0, 1, 1]);
             // One slow try of three is noise, and two are not.
             for (more, broken) in [([level, large], 0), ([level, slow], 1)] {
