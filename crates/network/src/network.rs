@@ -470,10 +470,10 @@ pub(crate) fn transport(caps: &[usize; 3]) -> Arc<TransportConfig> {
     // proposal needs only a sixth as many packets.
     let mut probing = quinn::MtuDiscoveryConfig::default();
     probing.upper_bound(JUMBO_PAYLOAD_BYTES);
-    // Most acknowledgements can then ride on votes. With a higher threshold, a small congestion window would
-    // wait for the timer of the peer.
+    // Most acknowledgements can then ride on votes. With a higher threshold, a lossy link with jitter
+    // carries less.
     let mut acks = quinn::AckFrequencyConfig::default();
-    acks.ack_eliciting_threshold(VarInt::from_u32(6));
+    acks.ack_eliciting_threshold(VarInt::from_u32(2));
     transport
         .ack_frequency_config(Some(acks))
         .mtu_discovery_config(Some(probing))
