@@ -14,7 +14,7 @@ PROXY = block("proxy:\n")
 SECURE = PROXY + block("tlsSecret")
 HTTP = PROXY.replace("etcd: 2379, consul: 8500", "http: 7300")
 BACKUP = block("backup: {")
-DATED_TASKS = block("tasksUntil", "../reference/helm-chart")
+DATED_TASKS = block("tasksUntil")
 ALL_PODS = PROXY + "backup: {schedule: '@daily', shell: true}\ntasks: {bob: node recover, carol: shell}\n"
 
 

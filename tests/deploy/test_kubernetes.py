@@ -1,4 +1,4 @@
-"""Runs the commands of docs/operate/kubernetes.md and docs/reference/helm-chart.md."""
+"""Runs the commands of docs/operate/kubernetes.md."""
 
 import json
 import re
@@ -239,7 +239,7 @@ def refuse_a_rollback():
     with pytest.raises(Failed, match="revision-has-tasks"):
         shell("helm rollback trade 1")
     assert not shell("kubectl get job -o name")
-    shell(block("pending-rollback", "../reference/helm-chart"))
+    shell(block("pending-rollback"))
     until("only the same pods are left", lambda: identities("pod,pvc") == before)
 
 

@@ -101,7 +101,7 @@ pub(super) fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
     if more == 0 { told } else { format!("{told} and {more} more, which -o json lists") }
 }
 
-/// Reads a file that lists one client per row. `docs/reference/client-names.md` describes its forms.
+/// Reads a file that lists one client per row. `docs/operate/access.md` describes its forms.
 pub(super) fn read(path: &Path) -> Result<List> {
     let text = text_files::read_at_most(path, text_file::MAX_BYTES).map_err(|error| {
         let failure = text_files::refused(path, &error);
