@@ -1,4 +1,4 @@
-//! Runs the commands of docs/develop/recipes.md.
+//! Runs the commands of docs/develop/recipes.md, and then those of docs/develop/import-export.md.
 
 use super::guides::run_page;
 use support::harness::Place;
@@ -7,7 +7,11 @@ use support::harness::Place;
 fn the_commands_of_the_recipes_run() {
     let place = Place::new();
     let net = place.testnet(&[]);
-    run_page(&net, include_str!("../../../docs/develop/recipes.md"), 18);
+    let pages = [
+        include_str!("../../../docs/develop/recipes.md"),
+        include_str!("../../../docs/develop/import-export.md"),
+    ];
+    run_page(&net, &pages.concat(), 18);
     let read = |name| std::fs::read_to_string(net.dir().join(name)).unwrap();
     assert_eq!(read("reports.txt").lines().count(), 1);
     assert_eq!(read("stored.txt"), "from the second holder\n");
