@@ -31,7 +31,9 @@ x-replica: &replica
     start_period: 2m
 
 x-shell: &shell
-  build: {context: ../.., dockerfile: deploy/docker/Dockerfile, target: shell}
+  # The service setup builds this image. If `run` built it, Compose could write the build's log to the command's output.
+  image: quorate-compose-shell
+  pull_policy: never
   working_dir: /volumes
   volumes:
     - ./setup.sh:/setup.sh:ro
@@ -61,6 +63,7 @@ x-client: &client
 services:
   setup:
     <<: *shell
+    build: {context: ../.., dockerfile: deploy/docker/Dockerfile, target: shell}
     command: [sh, /setup.sh]
     network_mode: none
 

@@ -1,11 +1,17 @@
 """Checks what `docker compose config` makes of the Compose file."""
 
+import json
 from pathlib import Path
 
 import yaml
 
-from support.compose import services
-from support.tools import DEPLOY
+from support.tools import DEPLOY, run
+
+
+def services(profile="*"):
+    file = DEPLOY / "compose/compose.yaml"
+    config = run("docker-compose", "-f", file, f"--profile={profile}", "config", "--format=json")
+    return json.loads(config)["services"]
 
 
 def test_ports_are_published_only_on_loopback():
@@ -27,6 +33,16 @@ def test_the_files_and_stages_exist():
         assert all(Path(mount["source"]).is_file() for mount in service["volumes"] if mount["type"] == "bind")
         if build := service.get("build"):
             assert f" AS {build['target']}\n" in Path(build["context"], build["dockerfile"]).read_text()
+
+
+def test_a_plain_start_builds_each_image_once():
+    """Otherwise `run` builds, and may mix the log into its output, or runs an image that `up --build` has left old."""
+    builders = {name: service for name, service in services().items() if "build" in service}
+    assert builders.keys() <= services(profile="").keys()
+    stages = {service["build"]["target"] for service in builders.values()}
+    images = {service["image"] for service in builders.values()}
+    assert len(stages) == len(images) == len(builders)
+    assert images == {service["image"] for service in services().values() if service.get("pull_policy") == "never"}
 
 
 def test_grafana_is_pointed_at_the_dashboard_and_at_prometheus():
