@@ -17,7 +17,14 @@ done
 trap 'chown -R 65532:65532 $members client' EXIT
 
 if [ ! -e $work/ready ]; then
-  QUORATE_GENESIS=client/genesis.toml quorate reopen all --out $work/new "$@"
+  # This script takes the steps that grep hides. The question must follow the report, so both pass through grep.
+  {
+    set +e
+    QUORATE_GENESIS=client/genesis.toml quorate reopen all --out $work/new "$@" 2>&1
+    echo $? > /tmp/code
+  } | grep --line-buffered -Ev '^next: (move each directory|start each node|give the clients)'
+  read -r code < /tmp/code
+  [ "$code" = 0 ] || exit "$code"
   touch $work/ready
 fi
 
@@ -57,3 +64,4 @@ fi
 for name in $members; do rm -rf "$work/new/$name"; done
 mv $work archives/$number
 echo "the volumes hold the new ledger, and archives/$number the old one; start it: docker compose up --wait"
+echo "next: give clients on the host the new genesis: docker compose cp alice:/data/genesis.toml FOLDER"
