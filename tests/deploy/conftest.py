@@ -3,7 +3,10 @@ from contextlib import ExitStack
 
 import pytest
 
+from support import docker
+from support.consortium import Consortium
 from support.network import Network
+from support.organisations import Internet
 
 
 @pytest.fixture(autouse=True)
@@ -25,3 +28,22 @@ def network(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(directory), prepend=":")
     with ExitStack() as cleanup:
         yield Network(directory, cleanup)
+
+
+@pytest.fixture
+def consortium(network):
+    consortium = Consortium(Internet(network))
+    consortium.found()
+    return consortium
+
+
+@pytest.fixture(scope="session")
+def engine(tmp_path_factory):
+    with ExitStack() as cleanup:
+        yield docker.of_this_host() or docker.in_a_machine(Network(tmp_path_factory.mktemp("docker"), cleanup))
+
+
+@pytest.fixture
+def checkout(engine):
+    with engine.checkout() as terminal:
+        yield terminal

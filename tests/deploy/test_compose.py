@@ -1,93 +1,137 @@
-"""Does what docs/operate/compose.md describes."""
+"""Runs the blocks of docs/operate/compose.md under Docker."""
 
 import json
 import re
-import shutil
-import signal
-from urllib.parse import urlencode
+import shlex
 
 import pytest
 
-from support.compose import Compose
-from support.tools import DEPLOY, MEMBERS, ROOT, Failed, block, http, run, until
+from support.pages import follow
+from support.tools import DEPLOY, MEMBERS, ROOT, Failed, block, blocks, until
 
 pytestmark = pytest.mark.containers
-PUT = "--timeout 2m kv put hello world"
-GET = "--timeout 2m kv get hello"
+PUT = "docker compose run --rm client --timeout 2m kv put hello"
+GET = "docker compose run --rm client --timeout 2m kv get hello 2> /dev/null"
+# A text that only this block has.
+BLOCKS = {
+    "start": "cd deploy/compose",
+    "write": "$ docker compose run --rm client kv put",
+    "raise": "rules raise",
+    "on the host": "mkdir ~/ledger",
+    "sql": "exec postgres psql -c",
+    "recover": "docker volume rm",
+    "restore": "backup restore",
+    "save": "> ledger.tar",
+    "reopen": "reopen.sh alice",
+    "reopen from the file": "< ledger.tar",
+    "new copy": "rename to",
+}
 
 
 @pytest.fixture
-def compose(network):
-    compose = Compose(network)
-    compose.up(*MEMBERS, "prometheus")
-    compose.wait(*MEMBERS)
-    print(compose.run("client", PUT))
-    return compose
+def empty(checkout):
+    checkout("cd deploy/compose && docker compose build")
+    return checkout
 
 
-def prometheus(path, parameters=()):
-    return json.loads(http(f"http://127.0.0.1:9090/api/v1/{path}?{urlencode(parameters)}"))["data"]
+@pytest.fixture
+def sh(checkout):
+    do(checkout, "start")
+    do(checkout, "write")
+    return checkout
 
 
-def query(expression):
-    return prometheus("query", {"query": expression})["result"]
+def do(sh, name):
+    return follow(sh, block(BLOCKS[name], "compose"))
 
 
-def firing():
+def tools(sh, script):
+    return sh(f"docker compose run --rm -T tools sh -ec {shlex.quote(script)}")
+
+
+def inspect(sh, service):
+    return json.loads(sh(f"docker inspect quorate-{service}-1 | cat"))[0]
+
+
+def exit_code(sh, service):
+    """Waits until the service has failed. Docker starts it again each time."""
+
+    def ended():
+        state = inspect(sh, service)["State"]
+        return state["Status"] == "restarting" and state["ExitCode"]
+
+    return until(f"{service} has failed", ended)
+
+
+def check_health(sh, service):
+    kind, *command = inspect(sh, service)["Config"]["Healthcheck"]["Test"]
+    assert kind == "CMD", "the image has no shell"
+    return sh(f"docker compose exec {service} {shlex.join(command)}")
+
+
+def curl(sh, *arguments):
+    return sh(f"curl --noproxy '*' -sSf --get {shlex.join(arguments)}")
+
+
+def prometheus(sh, path, *options):
+    return json.loads(curl(sh, f"http://127.0.0.1:9090/api/v1/{path}", *options))["data"]
+
+
+def query(sh, expression):
+    return prometheus(sh, "query", "--data-urlencode", f"query={expression}")["result"]
+
+
+def firing(sh):
     """The summaries of the alerts, except those that a busy or full test machine causes."""
-    alerts = [alert for alert in prometheus("alerts")["alerts"] if alert["state"] == "firing"]
+    alerts = [alert for alert in prometheus(sh, "alerts")["alerts"] if alert["state"] == "firing"]
     found = {alert["labels"]["alertname"]: alert["annotations"]["summary"] for alert in alerts}
     return {name: found[name] for name in found.keys() - {"DiskFull", "SyncSlow", "ViewChangesFrequent"}}
 
 
-def test_the_ledger_outlasts_its_containers_and_serves_the_host(compose):
-    until("the rules are raised", lambda: compose.run("client", "rules raise --key operator.pem"))
-    assert any(compose.volume("client").glob("state/quorate/*")), "the client keeps its sessions"
-    assert [compose.running[name].stop() for name in MEMBERS] == [0] * 4
+def test_each_block_has_a_name():
+    assert [block(text, "compose") for text in BLOCKS.values()] == [code for _, code in blocks("compose")]
 
-    compose.up("alice")
-    until("alice runs", lambda: http("http://127.0.0.1:7238/livez"))
+
+def test_the_ledger_outlasts_its_containers_and_serves_the_host(sh):
+    do(sh, "raise")
+    assert tools(sh, "ls client/state/quorate"), "the client keeps its sessions"
+    sh("docker compose stop")
+    assert [inspect(sh, name)["State"]["ExitCode"] for name in [*MEMBERS, "backup"]] == [0] * 5
+
+    sh("docker compose down && docker compose up --detach alice")
+    until("alice runs", lambda: curl(sh, "http://127.0.0.1:7238/livez"))
     with pytest.raises(Failed, match="exit code 7"):
-        compose.check_health("alice")
-    compose.up(*MEMBERS[1:])
-    compose.wait(*MEMBERS)
+        check_health(sh, "alice")
+    sh("docker compose up --build --wait")
 
-    for file in ["genesis.toml", "client.pem"]:
-        shutil.copy(compose.volume("alice-keys") / file, ".")
-    endpoints = ",".join(f"127.0.0.1:{port}" for port in range(7238, 7242))
-    on_host = ["quorate", "--genesis=genesis.toml", "--key=client.pem", f"--endpoints={endpoints}"]
-    assert run(*on_host, *GET.split()).strip() == "world"
-    assert "committed" in run(*on_host, *PUT.split())
-    until("the host sees all vote", lambda: run(*on_host, "status"))
+    do(sh, "on the host")
+    assert "committed" in sh("quorate --timeout 2m kv put hello host")
+    until("the host sees all vote", lambda: sh("quorate status"))
 
 
-def test_a_lost_volume_raises_alerts_until_it_is_recovered(compose):
-    until("all are scraped", lambda: len(query("up == 1")) == 4)
-    compose.running["dave"].stop()
-    shutil.rmtree(compose.volume("dave-data"))
-    compose.up("dave")
-    with pytest.raises(Failed, match="Q0801"):
-        compose.running["dave"].output()
-    compose.run("client", PUT)
-    until("three alerts fire", lambda: firing().keys() == {"NodeDown", "MemberSilent", "NoFaultTolerated"})
-    assert firing()["MemberSilent"] == "compose: no replica is connected to dave"
+def test_a_lost_volume_raises_alerts_until_it_is_recovered(sh):
+    until("all are scraped", lambda: len(query(sh, "up == 1")) == 4)
+    sh("docker compose rm --stop --force dave setup && docker volume rm quorate_dave-data && docker compose up -d")
+    assert exit_code(sh, "dave") == 9
+    assert "Q0801" in sh("docker compose logs dave")
+    sh(f"{PUT} again")
+    until("three alerts fire", lambda: firing(sh).keys() == {"NodeDown", "MemberSilent", "NoFaultTolerated"})
+    assert firing(sh)["MemberSilent"] == "compose: no replica is connected to dave"
 
-    compose.run("dave", "node recover")
-    compose.up("dave")
-    print(compose.running["dave"].exec(["quorate", "node", "recover", "--wait"]))
-    compose.wait(*MEMBERS)
-    until("the alerts end", lambda: not firing())
-    compose.running["bob"].stop()
-    assert "committed" in compose.run("client", PUT)
+    do(sh, "recover")
+    sh("docker compose up --wait")
+    until("the alerts end", lambda: not firing(sh))
+    sh("docker compose stop bob")
+    assert "committed" in sh(f"{PUT} world")
 
 
-def test_each_query_of_the_dashboard_returns_data(compose):
-    until("all are scraped", lambda: len(query("rate(quorate_tx_total[5m])")) >= 4)
+def test_each_query_of_the_dashboard_returns_data(sh):
+    until("all are scraped", lambda: len(query(sh, "rate(quorate_tx_total[5m])")) >= 4)
     dashboard = json.loads((DEPLOY / "grafana/quorate.json").read_text())
     values = {"__rate_interval": "5m"}
 
     def ask(expression):
-        return query(re.sub(r"\$(\w+)", lambda name: values[name[1]], expression))
+        return query(sh, re.sub(r"\$(\w+)", lambda name: values[name[1]], expression))
 
     for variable in dashboard["templating"]["list"]:
         if variable["type"] == "query":
@@ -98,106 +142,97 @@ def test_each_query_of_the_dashboard_returns_data(compose):
             found = until(f"{panel['title']} has data", lambda target=target: ask(target["expr"]))
             assert set(re.findall(r"{{(\w+)}}", target.get("legendFormat", ""))) <= found[0]["metric"].keys()
 
-    compose.follow("docker compose stop")
+    sh(f"docker compose stop {' '.join(MEMBERS)}")
     stats = [panel["targets"][0]["expr"] for panel in dashboard["panels"] if panel["type"] == "stat"]
     until("the top row has no data", lambda: not any(map(ask, stats)))
 
 
-def test_an_interrupted_setup_is_not_taken_for_a_ledger(network):
-    compose = Compose(network)
-    obstacle = compose.volume("carol-keys") / "quorate.toml"
-    obstacle.mkdir()
+def test_an_interrupted_setup_is_not_taken_for_a_ledger(empty):
+    tools(empty, "mkdir carol/quorate.toml")
     with pytest.raises(Failed, match=r"quorate\.toml"):
-        compose.run("setup")
-    obstacle.rmdir()
+        empty("docker compose run --rm setup")
+    tools(empty, "rmdir carol/quorate.toml")
     with pytest.raises(Failed, match="was interrupted"):
-        compose.run("setup")
+        empty("docker compose run --rm setup")
 
 
-def test_the_ledger_survives_the_loss_of_one_two_and_all_members(compose):
-    def follow(text):
-        return compose.follow(block(text, "compose"))
+def test_no_empty_ledger_starts_beside_a_backup(empty):
+    empty("mkdir ~/backups && touch ~/backups/last-run && echo BACKUP_FOLDER=$HOME/backups > .env")
+    with pytest.raises(Failed, match="setup"):
+        empty("docker compose up --wait")
+    assert "no member is left" in empty("docker compose logs setup")
+    assert not empty("docker compose ps --quiet alice")
 
-    compose.services["backup"]["environment"]["BACKUP_SECONDS"] = "5"
-    compose.up("backup")
-    compose.wait("backup")
-    compose.run("client", PUT)
-    until("a later run adds the block", lambda: "up to block 2;" in compose.running["backup"].log.read_text())
-    compose.services["backup"]["environment"]["BACKUP_SECONDS"] = "3600"
-    assert "dave votes" in follow("backup restore")
-    follow("> ledger.tar")
+
+def test_the_ledger_survives_the_loss_of_one_two_and_all_members(sh):
+    sh("echo BACKUP_SECONDS=5 > .env && docker compose up --wait backup")
+    height = re.search(r"block (\d+)", sh(f"{PUT} world"))[1]
+    until("a later run adds the block", lambda: f"up to block {height};" in sh("docker compose logs backup"))
+    sh("rm .env")
+    assert "dave votes" in do(sh, "restore")
+    do(sh, "save")
+    assert "client/operator.pem" in sh("tar -tf ledger.tar")
     # A replay needs the temporary folder, however young the ledger is.
-    compose.running["alice"].exec(["quorate", "verify", "/data", "--replay"])
+    sh("docker compose exec alice quorate verify /data --replay")
     with pytest.raises(Failed, match="alice still runs"):
-        compose.run("tools", "sh /reopen.sh backups/latest --accept-loss --yes")
+        tools(sh, "sh /reopen.sh backups/latest --accept-loss --yes")
 
-    compose.run("client", PUT.replace("world", "later"))
-    compose.follow("docker compose stop")
-    for name in ["carol", "dave"]:
-        shutil.rmtree(compose.volume(f"{name}-data"))
-    [carol] = [mount for mount in compose.services["tools"]["volumes"] if mount["source"] == "carol-data"]
-    carol["read_only"] = True
+    sh(f"{PUT} later && docker compose stop")
+    tools(sh, "find carol/data dave/data -mindepth 1 -delete")
+    with pytest.raises(Failed, match="exit code 2"):
+        tools(sh, "sh /reopen.sh alice --no-such-option")
+    with pytest.raises(Failed, match=r"(?s)exit code 1.*nothing is lost.*Type yes or no.*the answer was not yes"):
+        sh("docker compose run --rm tools sh /reopen.sh alice bob backups/latest", typed="no\n")
+    read_only = 'services: {tools: {volumes: ["carol-data:/volumes/carol/data:ro"]}}'
+    sh(f"echo '{read_only}' > compose.override.yaml")
     with pytest.raises(Failed, match=r"(?s)nothing is lost.*Read-only"):
-        follow("reopen.sh alice")
+        do(sh, "reopen")
+    sh("rm compose.override.yaml")
     with pytest.raises(Failed, match="a reopening was interrupted"):
-        compose.run("setup")
-    carol["read_only"] = False
-    (vote := compose.volume("alice-data") / "a-later-vote").touch()
-    follow("reopen.sh alice")
-    assert vote.exists()
-    assert compose.run("client", GET).strip() == "later"
-    assert (compose.volume("archives") / "1/alice/data/SEALED").exists()
-    assert not any(compose.volume("archives").glob("1/new/*/data"))
-    assert (compose.volume("carol-keys") / "OPENING").exists()
+        sh("docker compose run --rm setup")
+    tools(sh, "touch alice/data/a-later-vote")
+    do(sh, "reopen")
+    assert sh(GET).strip() == "later"
+    tools(sh, "ls alice/data/a-later-vote archives/1/alice/data/SEALED carol/OPENING")
+    assert not tools(sh, "find archives/1/new -name data")
 
-    compose.follow("docker compose stop")
-    shutil.rmtree(compose.volume("client").parent)
-    assert "may be lost" in follow("< ledger.tar")
-    assert compose.run("client", GET).strip() == "world"
-    assert "committed" in compose.run("client", PUT)
+    sh("docker compose --profile '*' down --volumes && docker image rm quorate-compose quorate-compose-shell")
+    said = do(sh, "reopen from the file")
+    assert "may be lost" in said
+    assert re.findall(r"^next: (.*?):", said, re.MULTILINE) == ["give clients on the host the new genesis"]
+    assert sh(GET).strip() == "world"
+    assert "committed" in sh(f"{PUT} world")
 
 
-def test_no_empty_ledger_starts_beside_a_backup(network):
-    compose = Compose(network)
-    (compose.volume("backups") / "last-run").touch()
-    with pytest.raises(Failed, match="no member is left"):
-        compose.run("setup")
-
-
-def test_the_sql_copy_follows_the_ledger_and_begins_anew_after_a_reopening(network):
-    compose = Compose(network)
-
-    def follow(text):
-        return compose.follow(block(text, "compose"))
+def test_the_sql_copy_follows_the_ledger_and_begins_anew_after_a_reopening(empty):
+    sh = empty
 
     def psql(sql, *options):
-        return compose.running["postgres"].exec(["psql", "-At", *options, "-c", sql]).strip()
+        return sh(f"docker compose exec postgres psql -At {shlex.join([*options, '-c', sql])}").strip()
 
     def copied(value):
-        compose.run("client", PUT.replace("world", value))
-        # A health check would update the copy by itself, but psql does not.
+        sh(f"{PUT} {value}")
         until(f"the follower has copied {value}", lambda: psql("select value from state where key = 'hello'") == value)
 
     # What an interrupted first start leaves.
-    (draft := compose.volume("postgres") / "server.draft").mkdir()
-    (draft / "PG_VERSION").touch()
-    shutil.chown(draft, 999)
-    assert len(re.findall(r"hello\W+world", follow("exec postgres psql -c"))) == 2
-    assert not any(compose.volume("client").rglob("*.sqlite")), "the client asks PostgreSQL"
+    sh("docker compose run --rm --entrypoint sh postgres -ec 'mkdir $PGDATA.draft; touch $PGDATA.draft/PG_VERSION'")
+    assert len(re.findall(r"hello\W+world", do(sh, "sql").split("committed")[-1])) == 2
+    assert not tools(sh, "find client -name '*.sqlite'"), "the client asks PostgreSQL"
     assert psql("select current_user, current_setting('is_superuser')") == "quorate|off"
     assert psql("show listen_addresses") == ""
     with pytest.raises(Failed, match="Peer authentication failed"):
-        compose.run("client", "sql query --db postgres://postgres@/quorate 'select 1'")
+        sh("docker compose run --rm client sql query --db postgres://postgres@/quorate 'select 1'")
 
-    compose.running["postgres"].stop(signal.SIGKILL)
+    sh("docker compose kill postgres")
     with pytest.raises(Failed, match="not available"):
-        compose.check_health("sql")
-    compose.up("postgres")
+        check_health(sh, "sql")
+    sh("docker compose start postgres")
     copied("later")
 
-    address = f"http://{network.names['sql']}:9238"
-    until("the follower is ready", lambda: http(f"{address}/readyz"))
-    served = set(re.findall(r"^quorate_sql_\w+", http(f"{address}/metrics"), re.MULTILINE))
+    address = f"http://{inspect(sh, 'sql')['NetworkSettings']['Networks']['quorate_default']['IPAddress']}:9238"
+    until("the follower is ready", lambda: curl(sh, f"{address}/readyz"))
+    metrics = curl(sh, f"{address}/metrics")
+    served = set(re.findall(r"^quorate_sql_\w+", metrics, re.MULTILINE))
 
     def named(path):
         return set(re.findall(r"quorate_sql_\w+", path.read_text()))
@@ -205,11 +240,10 @@ def test_the_sql_copy_follows_the_ledger_and_begins_anew_after_a_reopening(netwo
     assert named(ROOT / "docs/operate/monitoring.md") == served
     assert set() < named(DEPLOY / "prometheus/alerts.yml") <= served
 
-    follow("reopen.sh alice")
-    with pytest.raises(Failed, match="exit code 8"):
-        compose.running["sql"].output()
+    do(sh, "reopen")
+    assert exit_code(sh, "sql") == 8
     with pytest.raises(Failed, match="no copy of this ledger"):
-        compose.check_health("sql")
-    follow("rename to")
+        sh("docker compose run --rm client sql query 'select height from head'")
+    do(sh, "new copy")
     copied("reopened")
     assert psql("select value from state where key = 'hello'", "-d", "before_1") == "later"

@@ -1,1 +1,1 @@
-"""Tools for the tests, and what stands in for a container engine."""
+"""Tools for the tests, machines with systemd and Docker, and what stands in for a kubelet."""

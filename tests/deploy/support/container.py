@@ -12,12 +12,9 @@ from .tools import TIME_LIMIT, Failed
 
 
 class Container:
-    """Each of `mounts` is the path inside, the path outside, and whether it is read-only.
+    """Each of `mounts` is the path inside, the path outside, and whether it is read-only."""
 
-    `redirect` is for the shell outside, as in `< file`.
-    """
-
-    def __init__(self, network, host, name, image, command, environment, mounts, redirect=""):
+    def __init__(self, network, host, name, image, command, environment, mounts):
         self.arguments = (network, host, f"exec-{name}", image), (environment, mounts)
         root = tempfile.mkdtemp(prefix=f"{name}-", dir=network.directory)
         files = image.files | {"/etc/hosts": network.hosts_file, "/dev/null": "/dev/null"}
@@ -28,12 +25,12 @@ class Container:
             steps.append(["mount", "-o", "bind,ro" if read_only else "bind", str(outside), root + inside])
         steps.append(["mount", "-o", "remount,ro", root])
         user, group = image.user.split(":")
-        environment = {"PATH": "/usr/local/bin:/bin"} | image.environment | environment
+        environment = {"PATH": "/usr/local/bin:/bin"} | environment
         variables = [f"{key}={value}" for key, value in environment.items()]
         enter = [shutil.which("unshare"), "--ipc", "--pid", "--fork", "--mount-proc", f"--root={root}"]
         enter += [f"--wd={image.directory}", f"--setuid={user}", f"--setgid={group}"]
         steps.append(["exec", "env", "-i", *variables, *enter])
-        script = "\n".join(map(shlex.join, steps)) + f' "$@" {redirect}'
+        script = "\n".join(map(shlex.join, steps)) + ' "$@"'
         # Runs the command that follows it.
         self.prefix = ["nsenter", f"--target={host.pid}", "--net", "unshare", "--mount", "sh", "-ec", script, "sh"]
         self.log = Path(f"{root}.log")

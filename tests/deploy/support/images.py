@@ -4,9 +4,8 @@ import json
 import os
 import re
 import shutil
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cache
-from pathlib import Path
 
 from .tools import DEPLOY, run
 
@@ -22,9 +21,6 @@ class Image:
     command: list
     user: str
     directory: str
-    environment: dict = field(default_factory=dict)
-    # Folders that belong to the user. Docker passes that on to an empty volume.
-    owned: tuple = ()
 
 
 @cache
@@ -47,32 +43,10 @@ def built(target):
     program = os.environ["QUORATE"]
     files = {path: path for path in libraries(program) if DISTROLESS.search(path)}
     files[re.search(r"/release/bin/quorate (\S+)", stage)[1]] = program
-    if stage.startswith("debian:"):
-        files |= debian().files
     entrypoint, command = (json.loads(said.get(key, "[]")) for key in ("ENTRYPOINT", "CMD"))
     return Image(files, entrypoint, command, said.get("USER", "0:0"), said.get("WORKDIR", "/"))
 
 
 def debian():
-    programs = "sh cat chown cmp cp date find flock mkdir mv rm sleep sync tar touch true"
+    programs = "sh mkdir mv rm sleep sync tar"
     return Image(installed(*programs.split()), [], [], "0:0", "/")
-
-
-def prometheus():
-    return Image(installed("prometheus"), ["/bin/prometheus"], [], "0:0", "/prometheus")
-
-
-def postgres(directory):
-    """Debian's PostgreSQL, with the user and the folders of the official image. Writes into `directory`."""
-    servers = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
-    assert servers, "PostgreSQL is missing: install Debian's package postgresql"
-    programs = servers[-1].parent
-    users = directory / "passwd"
-    users.write_text("postgres:x:999:999::/var/lib/postgresql:/bin/sh\n")
-    folders = ["/usr/lib/postgresql", "/usr/share/postgresql", "/usr/share/zoneinfo", "/usr/lib/locale"]
-    files = debian().files | installed("locale") | {folder: folder for folder in folders}
-    files["/etc/passwd"] = str(users)
-    for name in ["initdb", "pg_isready", "postgres", "psql"]:
-        files |= libraries(programs / name)
-    owned = ("/var/lib/postgresql/data", "/var/run/postgresql")
-    return Image(files, [], [], "0:0", "/", {"PATH": f"/bin:{programs}"}, owned)

@@ -24,11 +24,14 @@ class Host:
 
 
 class Network:
-    """Moves the test into a new network namespace. `cleanup` is an ExitStack."""
+    """Moves the test into a new network namespace, until the ExitStack `cleanup` closes."""
 
     def __init__(self, directory, cleanup):
-        if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
+        libc, before = ctypes.CDLL(None, use_errno=True), os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+        cleanup.callback(os.close, before)
+        if libc.unshare(CLONE_NEWNET):
             raise OSError(ctypes.get_errno(), "cannot create a network namespace")
+        cleanup.callback(libc.setns, before, CLONE_NEWNET)
         self.directory, self.cleanup = directory, cleanup
         self.numbers = iter(range(2, 255))
         self.hosts_file = directory / "hosts"
@@ -38,10 +41,14 @@ class Network:
         bridge = "link add name switch address 02:00:00:00:00:01 type bridge\nlink set switch up"
         run("ip", "-batch", "-", stdin=f"link set lo up\n{bridge}\naddress add {GATEWAY}/24 dev switch\n")
 
+    def address(self):
+        """One that none has had before."""
+        return f"10.47.0.{next(self.numbers)}"
+
     def host(self):
-        """A network namespace with an address that none has had before."""
-        number = next(self.numbers)
-        address, cable = f"10.47.0.{number}", f"cable{number}"
+        """A network namespace with a new address."""
+        address = self.address()
+        cable = f"to{address}"
         command = ["unshare", "--net", "sh", "-c", "echo; exec cat"]
         holder = self.cleanup.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         holder.stdout.readline()

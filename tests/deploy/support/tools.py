@@ -48,8 +48,12 @@ def http(url, body=None, **options):
         return answer.read().decode()
 
 
+def blocks(page):
+    """The language and the code of each block on the page."""
+    return re.findall(r"```(\w+)\n(.*?)```", (ROOT / f"docs/operate/{page}.md").read_text(), re.DOTALL)
+
+
 def block(text, page="kubernetes"):
     """The only block of code on the page that contains `text`."""
-    page = (ROOT / f"docs/operate/{page}.md").read_text()
-    [found] = [code for code in re.findall(r"```\w+\n(.*?)```", page, re.DOTALL) if text in code]
+    [found] = [code for _, code in blocks(page) if text in code]
     return found
