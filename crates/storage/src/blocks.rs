@@ -586,6 +586,4 @@ mod formula_tests;
 #[cfg(test)]
 mod repair_tests;
 #[cfg(test)]
-mod tests;
-#[cfg(test)]
-pub(crate) use downgrading::tests::long_transaction;
+pub(crate) mod tests;

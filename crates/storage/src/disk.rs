@@ -112,14 +112,23 @@ pub trait Disk {
 /// # Errors
 /// If the disk fails.
 pub(crate) fn replace_file<D: Disk + ?Sized>(disk: &mut D, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let draft = format!("{name}.new");
-    if disk.list()?.contains(&draft) {
-        disk.remove(&draft)?;
+    replace_through(disk, &format!("{name}.new"), name, bytes)
+}
+
+/// Like [`replace_file`], with `draft` as the other name.
+pub(crate) fn replace_through<D: Disk + ?Sized>(
+    disk: &mut D,
+    draft: &str,
+    name: &str,
+    bytes: &[u8],
+) -> io::Result<()> {
+    if disk.list()?.iter().any(|listed| listed == draft) {
+        disk.remove(draft)?;
     }
-    disk.create(&draft, 0)?;
-    disk.write_at(&draft, 0, bytes)?;
-    disk.sync(&draft)?;
-    disk.rename(&draft, name)?;
+    disk.create(draft, 0)?;
+    disk.write_at(draft, 0, bytes)?;
+    disk.sync(draft)?;
+    disk.rename(draft, name)?;
     disk.sync_directory()
 }
 

@@ -23,10 +23,9 @@ const LONG_BYTES: usize = 1_024;
 const SEEDING_BYTES: usize = 384;
 
 /// The checksum that a writer gives to long frames. Readers accept both kinds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Checksum {
     /// Every program reads it.
-    #[default]
     Sha256,
     /// XXH3, for the log and the block files of store format 5.
     ///

@@ -3,7 +3,7 @@
 use super::draft::{self, NEW_FILE};
 use super::search::read_around_damage;
 use super::{number_of, sets_among};
-use crate::disk::Disk;
+use crate::disk::{Disk, replace_through};
 use crate::frame::FrameBinding;
 use quorate_types::LedgerId;
 use std::io;
@@ -25,14 +25,11 @@ pub(crate) fn downgrade<D: Disk>(disk: &mut D, ledger: LedgerId) -> io::Result<(
         };
         if FrameBinding::new(ledger, file).replace_quick_checksums(&mut bytes).ok_or_else(too_damaged)? {
             // A write in place could be torn.
-            disk.create(NEW_FILE, 0)?;
-            disk.write_at(NEW_FILE, 0, &bytes)?;
-            disk.sync(NEW_FILE)?;
-            disk.rename(NEW_FILE, name)?;
+            replace_through(disk, NEW_FILE, name, &bytes)?;
         }
     }
     disk.sync_directory()
 }
 
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;

@@ -4,14 +4,12 @@ mod copies;
 mod only_copies;
 mod rejoining;
 
-use super::tests::{LEDGER, certificate};
+use super::tests::{LEDGER, certificate, transaction};
 use super::*;
 use crate::simulated::SimulatedDisk;
 use crate::state::tests::CUTS;
 use quorate_crypto::{HashedBatch, header_hash, merkle_root};
-use quorate_types::{
-    Batch, LedgerTime, Number, PublicKey, ReplicaId, SessionId, Signature, SignedTransaction, Transaction,
-};
+use quorate_types::{Batch, LedgerTime, ReplicaId, Signature};
 use std::sync::Arc;
 
 type Store<D = SimulatedDisk> = BlockStore<D>;
@@ -25,26 +23,14 @@ const ONE_FILE: usize = usize::MAX;
 /// The block after `parent`, with one transaction.
 fn block_after(parent: Option<&StoredBlock>, payload: Vec<u8>) -> StoredBlock {
     let height = parent.map_or(Seq::ZERO, |parent| parent.block.header.height).next();
-    let transaction = Transaction {
-        ledger: LEDGER,
-        sender: PublicKey([2; 32]),
-        session: SessionId::new(1),
-        number: Number::new(height.get()),
-        valid_until: LedgerTime(9),
-        app: "kv".to_owned(),
-        payload,
-    };
-    let signature = Signature([3; 64]);
-    let batch = Arc::new(Batch {
-        time: LedgerTime(1),
-        transactions: vec![SignedTransaction { transaction, signature }],
-    });
+    let batch =
+        Arc::new(Batch { time: LedgerTime(1), transactions: vec![transaction(height.get(), payload)] });
     let (hashed, result) =
         (HashedBatch::new(batch.clone()), TransactionResult::Committed { output: vec![4] });
     let id = hashed.ids()[0];
     let mut header = Header {
         batch_digest: hashed.digest(),
-        transactions_root: merkle_root([[&id.0[..], &signature.0[..]].concat()]),
+        transactions_root: merkle_root([[&id.0[..], &batch.transactions[0].signature.0[..]].concat()]),
         results_root: merkle_root([result.leaf_bytes(&id)]),
         transaction_count: 1,
         ..Header::for_tests(LEDGER, height)

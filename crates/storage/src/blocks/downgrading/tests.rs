@@ -1,33 +1,18 @@
 use super::downgrade;
-use crate::blocks::tests::{LEDGER, block, certificate};
+use crate::blocks::tests::{LEDGER, block, certificate, transaction};
 use crate::blocks::{BlockStore, StoredBlock};
 use crate::disk::Disk;
 use crate::simulated::SimulatedDisk;
-use quorate_types::{
-    Batch, LedgerTime, Number, PublicKey, Seq, SessionId, Signature, SignedTransaction, Transaction,
-};
+use quorate_types::{Batch, LedgerTime, Seq};
 use std::sync::Arc;
 
 const FILE_BYTES: usize = 8_000;
 const BLOCKS: u8 = 12;
 
-/// A transaction that makes its frame long enough for a quick checksum.
-pub(crate) fn long_transaction(number: u8) -> SignedTransaction {
-    let transaction = Transaction {
-        ledger: LEDGER,
-        sender: PublicKey([1; 32]),
-        session: SessionId::new(0),
-        number: Number::new(number.into()),
-        valid_until: LedgerTime(1),
-        app: "kv".to_owned(),
-        payload: vec![number; 1_500],
-    };
-    SignedTransaction { transaction, signature: Signature([3; 64]) }
-}
-
 fn long_block(height: u8) -> StoredBlock {
     let mut stored = block(height.into());
-    let batch = Batch { time: LedgerTime(1), transactions: vec![long_transaction(height)] };
+    let batch =
+        Batch { time: LedgerTime(1), transactions: vec![transaction(height.into(), vec![height; 1_500])] };
     stored.block.batch = Some(Arc::new(batch));
     stored
 }

@@ -15,7 +15,7 @@ const SEGMENT: usize = 16 << 10;
 fn records(count: u8) -> Vec<Record> {
     let batch = |number: u8| Batch {
         time: LedgerTime(number.into()),
-        transactions: vec![crate::blocks::long_transaction(number)],
+        transactions: vec![crate::blocks::tests::transaction(number.into(), vec![number; 1_500])],
     };
     (0..count).map(|number| Record::Batch(Arc::new(batch(number)))).collect()
 }
