@@ -2,9 +2,7 @@
 
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::gateways::{
-    Api, Certificates, Credentials, Gateway, HANDSHAKE_TIMEOUT, Handshake, Known, Pool, Trust,
-};
+use crate::gateways::{Api, Credentials, Dialer, Gateway, HANDSHAKE_TIMEOUT, Handshake, Known, Pool, Trust};
 use crate::read::{Freshness, read_keys};
 use crate::relay::Relay;
 use crate::session::{Session, SessionError, Warn};
@@ -25,8 +23,10 @@ use std::time::Duration;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const DEFAULT_VALIDITY: Duration = Duration::from_secs(60);
-/// How long a node may take to send a READY. A node that waits to join first asks the members.
-const READY_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node may take to send a READY. A node that waits to join first connects to the members, and asks them.
+const READY_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long a node may take to say which ledger it runs.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a gateway may take to send the genesis, which can be as large as 16 MiB.
 const GENESIS_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a new client looks for members that have joined. After that it goes on in the background.
@@ -266,8 +266,8 @@ impl Builder {
         self
     }
 
-    /// Sets how long a call waits for an outcome before it returns [`crate::Outcome::Unknown`]. The
-    /// default is 10 seconds.
+    /// Sets how long a call waits for an outcome before it returns [`crate::Outcome::Unknown`], and
+    /// how long connections may take to open while too few gateways are connected. The default is 10 seconds.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = Some(timeout);
@@ -356,8 +356,8 @@ impl Builder {
     /// If the configuration is incomplete, or only the ledger id is known and no gateway sends the
     /// genesis.
     pub async fn relay(&self) -> Result<Relay, ClientError> {
-        let certificates = self.certificates();
-        let trust = self.trust_root(&certificates).await?;
+        let dialer = self.dialer();
+        let trust = self.trust_root(&dialer).await?;
         let mut endpoints = self.endpoints.clone();
         if endpoints.is_empty() {
             endpoints = trust.genesis().members.iter().map(|member| member.api.clone()).collect();
@@ -370,7 +370,7 @@ impl Builder {
         let credentials = Credentials::new(self.queued_key().as_ref(), trust.ledger(), private);
         Ok(Relay {
             endpoints,
-            certificates,
+            dialer,
             credentials,
             trust: Arc::new(Trust::new(trust)),
             follows: self.follows,
@@ -384,7 +384,7 @@ impl Builder {
     /// # Errors
     /// Says why the node gave none.
     pub async fn ready_of(&self, address: &str) -> Result<v1::Ready, String> {
-        let node = Gateway::new(address, &self.certificates(), &Credentials::default())
+        let node = Gateway::new(address, &self.dialer(), &Credentials::default())
             .map_err(|error| error.to_string())?;
         let ask = |mut api: Api| async move { api.get_ready(v1::GetReadyRequest {}).await };
         node.ask(READY_TIMEOUT, ask).await
@@ -396,10 +396,10 @@ impl Builder {
     /// # Errors
     /// Says why the node gave none.
     pub async fn status_of(&self, address: &str) -> Result<v1::Status, String> {
-        let node = Gateway::new(address, &self.certificates(), &Credentials::default())
+        let node = Gateway::new(address, &self.dialer(), &Credentials::default())
             .map_err(|error| error.to_string())?;
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
-        node.ask(READY_TIMEOUT, ask).await
+        node.ask(STATUS_TIMEOUT, ask).await
     }
 
     fn queued_key(&self) -> Option<QueuedKey> {
@@ -408,13 +408,13 @@ impl Builder {
         Some(QueuedKey::new(key.with_timeout(timeout)).noting_in(&self.key_failure))
     }
 
-    fn certificates(&self) -> Arc<Certificates> {
-        Certificates::new(self.tls.clone(), self.tls_files.clone())
+    fn dialer(&self) -> Arc<Dialer> {
+        Dialer::new(self.tls.clone(), self.tls_files.clone(), self.timeout.unwrap_or(DEFAULT_TIMEOUT))
     }
 
     /// Returns the configured genesis. If only its hash is configured, fetches the genesis from a
     /// gateway.
-    async fn trust_root(&self, certificates: &Arc<Certificates>) -> Result<TrustRoot, ClientError> {
+    async fn trust_root(&self, dialer: &Arc<Dialer>) -> Result<TrustRoot, ClientError> {
         if let Some(trust) = &self.trust {
             return Ok(trust.clone());
         }
@@ -424,7 +424,7 @@ impl Builder {
         let gateways: Vec<Gateway> = self
             .endpoints
             .iter()
-            .map(|one| Gateway::new(one, certificates, &credentials))
+            .map(|one| Gateway::new(one, dialer, &credentials))
             .collect::<Result<_, _>>()?;
         // Ask all gateways concurrently, so that an unresponsive one causes no delay.
         let mut asked: FuturesUnordered<_> =

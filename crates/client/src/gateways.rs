@@ -10,6 +10,7 @@ mod gateway;
 mod handshake;
 mod hedging;
 mod meter;
+mod opening;
 mod pool;
 mod trust;
 
@@ -17,7 +18,7 @@ pub(crate) use crate::link::reason;
 pub(crate) use addresses::{Addresses, keeps_tls};
 pub(crate) use auth::{Api, Credentials, Header};
 pub(crate) use clock::Clock;
-pub(crate) use connector::Certificates;
+pub(crate) use connector::Dialer;
 pub(crate) use follower::{Follower, Known};
 pub(crate) use gateway::{Gateway, Limit, needs_token};
 pub(crate) use handshake::{HANDSHAKE_TIMEOUT, Handshake};

@@ -120,7 +120,7 @@ pub use error::{ClientError, Error};
 pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
 pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
-pub use link::{LinkFault, NO_ANSWER};
+pub use link::{LinkFault, NO_ADDRESS, NO_ANSWER};
 pub use read::{
     AgreedAnswer, AgreedEntry, AgreedListing, AgreedPager, AppEntry, AppKeys, AppListing, Appended,
     BlockChanges, Blocks, Call, Calls, Change, Changes, ExpiryGap, Freshness, Guarantee, KeyValue,

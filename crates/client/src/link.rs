@@ -6,6 +6,9 @@ use std::error::Error;
 /// The words in every error for a gateway that stays silent.
 pub const NO_ANSWER: &str = "no answer";
 
+/// The words in every error for a gateway whose name the client could not look up.
+pub const NO_ADDRESS: &str = "dns error";
+
 /// The error of a client without TLS whose gateway answers with TLS.
 pub(crate) const USES_TLS: &str = "it answers with a TLS alert";
 
@@ -108,7 +111,7 @@ const PLAIN: [(LinkFault, &str); 15] = [
     (LinkFault::Closed, "os error 10053"),
     (LinkFault::Closed, "os error 10054"),
     (LinkFault::Silent, "tcp connect error"),
-    (LinkFault::Silent, "dns error"),
+    (LinkFault::Silent, NO_ADDRESS),
     (LinkFault::Silent, "timed out"),
     (LinkFault::Silent, "deadline has elapsed"),
     (LinkFault::Silent, "timeout expired"),

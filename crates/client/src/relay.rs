@@ -5,8 +5,7 @@
 
 use crate::error::ClientError;
 use crate::gateways::{
-    Addresses, Certificates, Clock, Credentials, Follower, Gateway, Known, Trust, keeps_tls, needs_token,
-    reason,
+    Addresses, Clock, Credentials, Dialer, Follower, Gateway, Known, Trust, keeps_tls, needs_token, reason,
 };
 use crate::link::NO_ANSWER;
 use bytes::{Buf, BufMut, Bytes};
@@ -32,7 +31,7 @@ const MAX_MESSAGE_CHARS: usize = 1_000;
 #[derive(Debug)]
 pub struct Relay {
     pub(crate) endpoints: Vec<String>,
-    pub(crate) certificates: Arc<Certificates>,
+    pub(crate) dialer: Arc<Dialer>,
     pub(crate) credentials: Credentials,
     pub(crate) trust: Arc<Trust>,
     /// See [`crate::Builder::follow_members`].
@@ -65,7 +64,7 @@ impl Relay {
     }
 
     pub(crate) fn given(&self) -> Result<Vec<Gateway>, ClientError> {
-        self.endpoints.iter().map(|one| Gateway::new(one, &self.certificates, &self.credentials)).collect()
+        self.endpoints.iter().map(|one| Gateway::new(one, &self.dialer, &self.credentials)).collect()
     }
 
     pub(crate) fn follow_from(&self, given: Vec<Gateway>) -> watch::Receiver<Known> {
@@ -78,7 +77,7 @@ impl Relay {
         let follower = Follower {
             addresses: Addresses::new(urls, founders, self.is_own_genesis, self.follows == Some(true)).into(),
             trust: self.trust.clone(),
-            certificates: self.certificates.clone(),
+            dialer: self.dialer.clone(),
             credentials: self.credentials.clone(),
         };
         follower.start(given)
@@ -97,7 +96,7 @@ impl Relay {
     /// # Panics
     /// If this is called outside of a Tokio runtime.
     pub fn route(&self, address: &str) -> Result<Route, ClientError> {
-        Gateway::new(address, &self.certificates, &self.credentials).map(Route)
+        Gateway::new(address, &self.dialer, &self.credentials).map(Route)
     }
 
     /// Asks a gateway to prove the members of the epochs up to `epoch`. Without a valid proof,

@@ -107,6 +107,26 @@ fn writes_a_watch_and_a_lease_outlive_lost_connections_and_an_outage() {
 }
 
 #[test]
+fn a_command_gives_a_connection_its_whole_timeout_to_open_and_names_the_step() {
+    let mut place = Place::new();
+    let host = place.host(2);
+    let api = set_up(&mut place, &host);
+    let _node = start_node(&place);
+    let relay = Relay::start(&format!("{host}:0"), &api);
+    let endpoint = format!("https://{}", relay.address);
+    let put = |timeout| ["kv", "put", "k", "v", "--endpoint", &endpoint, "--timeout", timeout];
+    relay.cut(Mode::Swallow);
+    let why = place.fail(&put("1s"), 7)["why"].to_string();
+    assert!(why.contains("the TLS handshake got no answer"), "{why}");
+
+    let before = relay.accepted();
+    let _put = start(&place, "put", place.command(&put("60s")));
+    until("the command connects", || relay.accepted() > before);
+    relay.cut(Mode::Forward);
+    says(&place, "put", "committed");
+}
+
+#[test]
 fn commands_follow_a_name_to_its_new_address() {
     if lacks_machines() {
         return;

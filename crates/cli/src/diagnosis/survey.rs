@@ -85,7 +85,7 @@ impl Survey {
 
     /// Like [`Survey::take`], but fails with [`ErrorCode::NoQuorum`] if all gateways are silent.
     pub(crate) async fn take_or_no_quorum(context: &Context) -> Result<Self> {
-        let recoded = |failure: Failure| match failure.is_silence() {
+        let recoded = |failure: Failure| match failure.is_silence() && !failure.lacks_addresses() {
             true => failure.recoded(ErrorCode::NoQuorum),
             false => failure,
         };
@@ -93,8 +93,11 @@ impl Survey {
     }
 
     async fn take_once(context: &Context) -> Result<Self> {
+        let begun = Instant::now();
         let client = context.fixed_client().await?;
         let asked = Instant::now();
+        // A further gateway that needs far longer than these is probably off.
+        let patience = context.global.timeout.min((asked - begun) * 2 + PROOF_LIMIT);
         let (answers, lists) = join(client.status(), client.member_lists()).await;
         let trust = client.trust();
         let testnet = context.whole_network().and_then(|dir| Testnet::load(&dir).ok());
@@ -116,7 +119,9 @@ impl Survey {
         let mut reports: Vec<Report> = answers.into_iter().map(|answer| roster.report(answer)).collect();
         let missed = if asks_others { roster.missed(&reports, false) } else { Vec::new() };
         let mut others = Vec::new();
-        for (report, other) in join_all(missed.iter().map(|api| ask_at(context, &client, api))).await {
+        for (report, other) in
+            join_all(missed.iter().map(|api| ask_at(context, &client, api, patience))).await
+        {
             roster.insert(&mut reports, roster.report(report), is_chosen);
             others.extend(other);
         }
@@ -198,8 +203,9 @@ async fn ask_at(
     context: &Context,
     client: &Client,
     api: &str,
+    patience: Duration,
 ) -> ((String, Result<v1::Status, String>), Option<Client>) {
-    match context.client_at(api, &client.trust()).await {
+    match context.client_at(api, &client.trust(), patience).await {
         Ok(other) => {
             let answer = other.status().await.pop().expect("a client has a gateway");
             (answer, Some(other))

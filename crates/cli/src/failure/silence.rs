@@ -1,7 +1,12 @@
 //! Tells a gateway that does not answer from one that turns the client away. Only the first may be
 //! down.
 
-use quorate_client::LinkFault;
+use quorate_client::{LinkFault, NO_ADDRESS};
+
+/// Whether the name of no gateway in `why` could be looked up. That says nothing about the nodes.
+pub(crate) fn lacks_addresses(why: &str) -> bool {
+    why.matches(NO_ADDRESS).count() == LinkFault::all_in(why).count()
+}
 
 /// Whether a gateway in `why` has closed the connection, and nothing points to TLS as the cause.
 pub(crate) fn was_closed(why: &str) -> bool {

@@ -2,38 +2,42 @@
 //! reads its certificate files again, since a client can outlive both.
 
 use super::first_bytes::{FirstBytes, Refusal};
-use crate::link::NO_ANSWER;
-use hyper_util::client::legacy::connect::HttpConnector;
+use super::opening::{Opening, Reach, Step};
+use crate::link::{NO_ADDRESS, NO_ANSWER};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
 use quorate_api::{Tls, TlsFiles};
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tonic::codegen::http::Uri;
 use tonic::codegen::{BoxFuture, Service, StdError};
 
-/// How long a TCP connection may take to open.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the TLS handshake may take. Keep-alive pings begin only after it, so nothing else would
-/// notice that the connection was dropped meanwhile.
-const TLS_TIMEOUT: Duration = Duration::from_secs(4);
+/// How long one address of a name may be silent before the client also tries the next.
+const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
-/// The certificates of a client, for all its gateways.
+/// What the connections to all gateways of a client share.
 #[derive(Debug, Default)]
-pub(crate) struct Certificates {
+pub(crate) struct Dialer {
     files: TlsFiles,
     /// The last usable contents of the files, and the settings made of them.
     loaded: Mutex<(Tls, Option<Arc<ClientConfig>>)>,
+    pub(super) reach: Reach,
 }
 
-impl Certificates {
-    pub(crate) fn new(tls: Tls, files: TlsFiles) -> Arc<Self> {
-        Arc::new(Self { files, loaded: Mutex::new((tls, None)) })
+impl Dialer {
+    /// `patience` is the caller's timeout.
+    pub(crate) fn new(tls: Tls, files: TlsFiles, patience: Duration) -> Arc<Self> {
+        Arc::new(Self { files, loaded: Mutex::new((tls, None)), reach: Reach::new(patience) })
     }
 
     fn loaded(&self) -> MutexGuard<'_, (Tls, Option<Arc<ClientConfig>>)> {
@@ -62,36 +66,63 @@ pub(super) trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
-/// Connects to one gateway.
+/// Opens one of the connections to a gateway, and opens it again after it has ended.
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
     pub(super) gateway: Uri,
-    pub(super) certificates: Arc<Certificates>,
+    pub(super) dialer: Arc<Dialer>,
     pub(super) refusal: Refusal,
+    pub(super) opening: Arc<Opening<Box<dyn Io>>>,
 }
 
 impl Connector {
-    async fn open(&self) -> Result<Box<dyn Io>, StdError> {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        std::future::poll_fn(|context| tcp.poll_ready(context)).await?;
-        let tcp = tcp.call(self.gateway.clone()).await?.into_inner();
-        if self.gateway.scheme_str() != Some("https") {
+    fn attempt(&self) -> impl Fn() -> BoxFuture<Box<dyn Io>, StdError> + Send + use<> {
+        // An attempt must not own the `Opening`, whose end stops it.
+        let (gateway, dialer, reached) = (self.gateway.clone(), self.dialer.clone(), self.opening.reached());
+        move || Box::pin(Self::open(gateway.clone(), dialer.clone(), reached.clone()))
+    }
+
+    async fn open(
+        gateway: Uri,
+        dialer: Arc<Dialer>,
+        reached: impl Fn(Step),
+    ) -> Result<Box<dyn Io>, StdError> {
+        let has_tls = gateway.scheme_str() == Some("https");
+        let host = gateway.host().unwrap_or_default().trim_matches(['[', ']']);
+        let port = gateway.port_u16().unwrap_or(if has_tls { 443 } else { 80 });
+        let addresses = lookup_host((host, port)).await.map_err(|error| named(NO_ADDRESS, &error))?;
+        reached(Step::Tcp);
+        let tcp = first_to_answer(addresses).await.map_err(|error| named("tcp connect error", &error))?;
+        tcp.set_nodelay(true)?;
+        if !has_tls {
             return Ok(Box::new(tcp));
         }
-        let certificates = self.certificates.clone();
-        let config = tokio::task::spawn_blocking(move || certificates.config()).await??;
-        let host = self.gateway.host().unwrap_or_default().trim_matches(['[', ']']);
+        reached(Step::Tls);
+        let config = tokio::task::spawn_blocking(move || dialer.config()).await??;
         let shake = TlsConnector::from(config).connect(ServerName::try_from(host.to_owned())?, tcp);
-        let too_slow =
-            |_| io::Error::new(io::ErrorKind::TimedOut, format!("the TLS handshake got {NO_ANSWER}"));
-        let tls = tokio::time::timeout(TLS_TIMEOUT, shake).await.map_err(too_slow)?.map_err(unanswered)?;
+        let tls = shake.await.map_err(unanswered)?;
         if tls.get_ref().1.alpn_protocol() != Some(b"h2") {
             return Err("the server does not offer HTTP/2, which gRPC needs".into());
         }
         Ok(Box::new(tls))
+    }
+}
+
+fn named(step: &str, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{step}: {error}"))
+}
+
+/// Connects to the first of `addresses` that answers.
+async fn first_to_answer(mut addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
+    let (mut tried, mut last) = (FuturesUnordered::new(), io::Error::other("the name has no address"));
+    loop {
+        tried.extend(addresses.next().map(TcpStream::connect));
+        match timeout(NEXT_ADDRESS_AFTER, tried.next()).await {
+            Ok(Some(Ok(tcp))) => return Ok(tcp),
+            Ok(Some(Err(error))) => last = error,
+            Ok(None) => return Err(last),
+            Err(_) => {}
+        }
     }
 }
 
@@ -119,8 +150,9 @@ impl Service<Uri> for Connector {
     fn call(&mut self, _: Uri) -> Self::Future {
         let this = self.clone();
         Box::pin(async move {
-            let io = this.open().await.inspect_err(|error| this.refusal.failed(error.as_ref()))?;
-            Ok(TokioIo::new(FirstBytes::new(io, this.refusal)))
+            let opened = this.opening.open(this.attempt()).await;
+            let (io, open) = opened.inspect_err(|error| this.refusal.failed(error.as_ref()))?;
+            Ok(TokioIo::new(FirstBytes::new(io, this.refusal, open)))
         })
     }
 }

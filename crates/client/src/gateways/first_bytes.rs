@@ -5,6 +5,7 @@
 //! reports whatever it meets first: the alert, a broken pipe, or a cancelled request. So the client
 //! looks at the first bytes itself.
 
+use super::opening::Open;
 use crate::link::USES_TLS;
 use std::error::Error;
 use std::io;
@@ -42,11 +43,12 @@ pub(super) struct FirstBytes<I> {
     io: I,
     /// `None` once something has arrived.
     refusal: Option<Refusal>,
+    _open: Open,
 }
 
 impl<I: AsyncRead + Unpin> FirstBytes<I> {
-    pub(super) fn new(io: I, refusal: Refusal) -> Self {
-        Self { io, refusal: Some(refusal) }
+    pub(super) fn new(io: I, refusal: Refusal, open: Open) -> Self {
+        Self { io, refusal: Some(refusal), _open: open }
     }
 
     /// If a write has failed, reads what the gateway sent before it closed the connection.

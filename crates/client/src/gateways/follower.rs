@@ -5,7 +5,7 @@
 //! addresses in a handover would not do, since no signature covers them.
 
 use super::addresses::{Addresses, Seats};
-use super::{Api, Certificates, Credentials, Gateway, READ_TIMEOUT, Trust};
+use super::{Api, Credentials, Dialer, Gateway, READ_TIMEOUT, Trust};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use quorate_api::{proven_state_from, v1};
@@ -52,7 +52,7 @@ impl Known {
 pub(crate) struct Follower {
     pub(crate) addresses: Mutex<Addresses>,
     pub(crate) trust: Arc<Trust>,
-    pub(crate) certificates: Arc<Certificates>,
+    pub(crate) dialer: Arc<Dialer>,
     pub(crate) credentials: Credentials,
 }
 
@@ -83,7 +83,7 @@ impl Follower {
         loop {
             let contacts = self.addresses().contacts();
             for url in contacts.iter().filter(|url| busy.insert((*url).clone())) {
-                let new = || Gateway::new(url, &self.certificates, &self.credentials).ok();
+                let new = || Gateway::new(url, &self.dialer, &self.credentials).ok();
                 let (url, gateway) = (url.clone(), open.get(url).cloned().or_else(new));
                 open.extend(gateway.clone().map(|gateway| (url.clone(), gateway)));
                 let visit = async move {

@@ -1,9 +1,10 @@
 //! One gateway: its connection, and how many invalid answers it has sent.
 
 use super::auth::{Api, Credentials};
-use super::connector::{Certificates, Connector};
+use super::connector::{Connector, Dialer, Io};
 use super::first_bytes::Refusal;
 use super::meter::{Meter, Metered};
+use super::opening::{Opening, Step};
 use crate::error::ClientError;
 use crate::link::NO_ANSWER;
 use crate::link::{explained, reason};
@@ -59,16 +60,23 @@ pub(crate) fn needs_token(status: &tonic::Status) -> bool {
     status.code() == tonic::Code::Unauthenticated
 }
 
+/// One of the connections to a gateway. It opens on first use.
+#[derive(Clone, Debug)]
+struct Connection {
+    channel: Channel,
+    opening: Arc<Opening<Box<dyn Io>>>,
+}
+
 /// One gateway. Clones share the connections and the count of invalid answers.
 #[derive(Clone, Debug)]
 pub(crate) struct Gateway {
     pub(crate) url: String,
     /// The connection for short-lived calls.
-    channel: Channel,
-    /// The connection for calls that wait for a transaction's outcome. It is opened on first use.
-    waiting: Channel,
-    /// The connection for streams of blocks. It is opened on first use.
-    streams: Channel,
+    main: Connection,
+    /// The connection for calls that wait for a transaction's outcome.
+    waiting: Connection,
+    /// The connection for streams of blocks.
+    streams: Connection,
     places: Arc<Semaphore>,
     /// Each call whose answer can be large gets a sibling of this meter.
     downloads: Meter,
@@ -81,10 +89,10 @@ impl Gateway {
     /// A gateway at `address`. The connection opens with the first request.
     pub(crate) fn new(
         address: &str,
-        certificates: &Arc<Certificates>,
+        dialer: &Arc<Dialer>,
         credentials: &Credentials,
     ) -> Result<Self, ClientError> {
-        let (url, endpoint) = endpoint(address, &certificates.tls())?;
+        let (url, endpoint) = endpoint(address, &dialer.tls())?;
         let (gateway, refusal) = (endpoint.uri().clone(), Refusal::default());
         // The connector ignores the address of this endpoint. It sets up TLS itself, which `tonic`
         // would do a second time for an `https` address.
@@ -96,13 +104,17 @@ impl Gateway {
             // Each current read cancels its call to the slowest member. h2 counts the late answers as errors,
             // and would close a healthy connection after 1,024 of them.
             .http2_max_local_error_reset_streams(None);
-        let connector = Connector { gateway, certificates: certificates.clone(), refusal: refusal.clone() };
-        let channel = || endpoint.connect_with_connector_lazy(connector.clone());
+        let connection = |is_main| {
+            let opening = Opening::new(&dialer.reach, is_main);
+            let (gateway, dialer, refusal) = (gateway.clone(), dialer.clone(), refusal.clone());
+            let connector = Connector { gateway, dialer, refusal, opening: opening.clone() };
+            Connection { channel: endpoint.connect_with_connector_lazy(connector), opening }
+        };
         Ok(Self {
             url,
-            channel: channel(),
-            waiting: channel(),
-            streams: channel(),
+            main: connection(true),
+            waiting: connection(false),
+            streams: connection(false),
             places: Arc::new(Semaphore::new(WAITING_PLACES)),
             downloads: Meter::default(),
             credentials: credentials.clone(),
@@ -116,9 +128,14 @@ impl Gateway {
         self.refusal.get().map(|why| format!("{}: {}", self.url, explained(&self.url, why)))
     }
 
+    /// Names the step that the connection has yet to finish, if it is opening.
+    pub(crate) fn unfinished(&self) -> Option<String> {
+        self.main.opening.step().map(Step::unfinished)
+    }
+
     /// The API for short-lived calls.
     pub(crate) fn api(&self) -> Api {
-        self.api_on(&self.channel, None)
+        self.api_on(&self.main, None)
     }
 
     /// The API for streams of blocks. `meter` counts the bytes that arrive.
@@ -128,12 +145,12 @@ impl Gateway {
 
     /// The API for messages that stay encoded.
     pub(crate) fn raw_api(&self) -> Grpc<Metered> {
-        Grpc::new(self.metered(&self.channel, None))
+        Grpc::new(self.metered(&self.main, None))
     }
 
-    fn metered(&self, channel: &Channel, meter: Option<&Meter>) -> Metered {
+    fn metered(&self, connection: &Connection, meter: Option<&Meter>) -> Metered {
         Metered {
-            channel: channel.clone(),
+            channel: connection.channel.clone(),
             meter: meter.cloned(),
             url: self.url.clone(),
             refusal: self.refusal.clone(),
@@ -141,8 +158,8 @@ impl Gateway {
         }
     }
 
-    fn api_on(&self, channel: &Channel, meter: Option<&Meter>) -> Api {
-        LedgerClient::new(self.metered(channel, meter))
+    fn api_on(&self, connection: &Connection, meter: Option<&Meter>) -> Api {
+        LedgerClient::new(self.metered(connection, meter))
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     }
@@ -175,7 +192,7 @@ impl Gateway {
     where
         F: Future<Output = Result<T, tonic::Status>>,
     {
-        self.call_on(&self.channel, limit, request).await
+        self.call_on(&self.main, limit, request).await
     }
 
     /// Like [`Gateway::call`], for a call that waits for a transaction's outcome. The caller must
@@ -193,7 +210,7 @@ impl Gateway {
 
     async fn call_on<T, F>(
         &self,
-        channel: &Channel,
+        connection: &Connection,
         limit: Limit,
         request: impl Fn(Api) -> F,
     ) -> Option<Result<T, tonic::Status>>
@@ -202,14 +219,12 @@ impl Gateway {
     {
         loop {
             let had_token = self.credentials.are_sent();
-            let answer = match limit {
-                Limit::Whole(time) => {
-                    tokio::time::timeout(time, request(self.api_on(channel, None))).await.ok()
-                }
-                Limit::Stall(time) => {
-                    let meter = self.downloads.sibling();
-                    meter.while_flowing(time, request(self.api_on(channel, Some(&meter)))).await
-                }
+            let meter = matches!(limit, Limit::Stall(_)).then(|| self.downloads.sibling());
+            let mut call = std::pin::pin!(request(self.api_on(connection, meter.as_ref())));
+            let answer = match (connection.opening.before_limit(limit.time(), &mut call).await, meter) {
+                (Some(answer), _) => Some(answer),
+                (None, None) => tokio::time::timeout(limit.time(), call).await.ok(),
+                (None, Some(meter)) => meter.while_flowing(limit.time(), call).await,
             };
             match answer {
                 Some(Err(status)) if !had_token && needs_token(&status) && self.credentials.send() => {}
@@ -250,17 +265,16 @@ impl Gateway {
                 }
                 Some(Err(status)) => return Err((status.code(), reason(&self.url, &status))),
                 None => {
-                    return Err((
-                        tonic::Code::DeadlineExceeded,
-                        format!("{NO_ANSWER} within {:?}", limit.time()),
-                    ));
+                    let silence =
+                        self.unfinished().unwrap_or_else(|| format!("{NO_ANSWER} within {:?}", limit.time()));
+                    return Err((tonic::Code::DeadlineExceeded, silence));
                 }
             }
         }
     }
 }
 
-/// How long a call may take.
+/// How long a call may take. If too few gateways are connected, the time begins when its connection is open.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Limit {
     /// The whole answer must arrive within this time.

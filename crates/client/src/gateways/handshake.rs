@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long gateways may take to answer when a client connects.
+/// How long gateways may take to answer when a client connects, once their connections are open.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the client learned from the gateways that serve its ledger.

@@ -217,7 +217,10 @@ impl Pool {
                 }
             }
             Some(Err(status)) => Err(ClientError::of_status(&endpoint, &status)),
-            None => Err(ClientError::Unreachable(format!("{endpoint}: {NO_ANSWER}"))),
+            None => {
+                let silence = gateway.unfinished().unwrap_or_else(|| NO_ANSWER.to_owned());
+                Err(ClientError::Unreachable(format!("{endpoint}: {silence}")))
+            }
         }
     }
 
@@ -227,22 +230,26 @@ impl Pool {
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let (ask, silent) = (&ask, || Err(format!("{NO_ANSWER} within {REPORT_TIMEOUT:?}")));
-        let gateways = self.gateways();
-        let mut answers: Vec<_> = gateways.iter().map(|gateway| (gateway.url.clone(), silent())).collect();
+        let (ask, gateways) = (&ask, self.gateways());
+        let mut answers: Vec<Option<Result<T, String>>> = gateways.iter().map(|_| None).collect();
         let asked = gateways.iter().enumerate();
         let mut asked: FuturesUnordered<_> =
             asked.map(|(at, gateway)| async move { (at, gateway.ask(READ_TIMEOUT, ask).await) }).collect();
         let end = tokio::time::Instant::now() + REPORT_TIMEOUT;
         while let Ok(Some((at, answer))) = tokio::time::timeout_at(end, asked.next()).await {
-            answers[at].1 = answer;
+            answers[at] = Some(answer);
         }
-        while answers.iter().all(|(_, answer)| answer.is_err())
+        while answers.iter().flatten().all(Result::is_err)
             && let Some((at, answer)) = asked.next().await
         {
-            answers[at].1 = answer;
+            answers[at] = Some(answer);
         }
-        answers
+        let named = |(gateway, answer): (&Gateway, Option<_>)| {
+            let silence =
+                || gateway.unfinished().unwrap_or_else(|| format!("{NO_ANSWER} within {REPORT_TIMEOUT:?}"));
+            (gateway.url.clone(), answer.unwrap_or_else(|| Err(silence())))
+        };
+        gateways.iter().zip(answers).map(named).collect()
     }
 
     /// The status that each gateway reports.

@@ -26,6 +26,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
@@ -35,8 +36,10 @@ const ASK_INTERVAL: Duration = Duration::from_secs(2);
 /// needed, because the connected peers may already be in a later epoch. This node cannot verify
 /// their messages until it has fetched the handover to that epoch from a gateway.
 const CONNECTED_ASK_INTERVAL: Duration = Duration::from_secs(20);
-/// How long one gateway may take to answer.
+/// How long one gateway may take to answer, once its connection is open.
 const GATEWAY_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long that connection may take to open. The node asks other gateways meanwhile.
+const OPEN_LIMIT: Duration = Duration::from_secs(30);
 
 /// Returns the configured gateways. If none are configured, falls back to the gateways in the
 /// member set and the genesis.
@@ -93,20 +96,22 @@ fn refusal(config: &FileConfig) -> Option<String> {
     verifier.verify_client_cert(own, intermediates, UnixTime::now()).err().map(|error| error.to_string())
 }
 
-/// Makes one call over a new connection to `gateway`. On failure, returns the reason.
+/// Makes one call over a new connection to `gateway`, with one limit for the opening and one for the answer. On
+/// failure, returns the reason.
 pub(super) async fn call<T, F: Future<Output = Result<Response<T>, Status>>>(
     gateway: &str,
     tls: &Tls,
-    timeout: Duration,
+    (open_limit, answer_limit): (Duration, Duration),
     ask: impl FnOnce(LedgerClient<Channel>) -> F,
 ) -> Result<T, String> {
     let (_, endpoint) = endpoint(gateway, tls).map_err(|error| error.to_string())?;
-    let answer = async {
-        let channel = endpoint.connect().await.map_err(|error| causes(&error))?;
-        let answer = ask(LedgerClient::new(channel)).await;
-        answer.map_err(|status| status.source().map_or_else(|| status.message().to_owned(), causes))
-    };
-    Ok(tokio::time::timeout(timeout, answer).await.map_err(|_| "no answer")??.into_inner())
+    let unopened = |_| format!("no answer: the lookup of the name, TCP and TLS took over {open_limit:?}");
+    let channel = timeout(open_limit, endpoint.connect()).await.map_err(unopened)?;
+    let api = LedgerClient::new(channel.map_err(|error| causes(&error))?);
+    let answer = timeout(answer_limit, ask(api)).await.map_err(|_| "no answer")?;
+    answer
+        .map(Response::into_inner)
+        .map_err(|status| status.source().map_or_else(|| status.message().to_owned(), causes))
 }
 
 /// Asks `gateway` for all handovers, starting from the newest epoch that `trust` knows. Stores new
@@ -114,7 +119,7 @@ pub(super) async fn call<T, F: Future<Output = Result<Response<T>, Status>>>(
 async fn ask(gateway: &str, tls: &Tls, trust: &TrustRoot, directory: &Path) -> Result<bool, String> {
     let request = v1::GetHandoversRequest { from_epoch: trust.members().epoch().get() };
     let ask = |mut api: LedgerClient<Channel>| async move { api.get_handovers(request).await };
-    let answer = call(gateway, tls, GATEWAY_TIMEOUT, ask).await?;
+    let answer = call(gateway, tls, (OPEN_LIMIT, GATEWAY_TIMEOUT), ask).await?;
     let handovers: Result<Vec<Handover>, _> = answer.handovers.iter().map(handover_from).collect();
     keep_valid(trust, &handovers.map_err(|error| error.to_string())?, directory)
 }
@@ -190,15 +195,25 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
     let needed = if members.is_pair() { 2 } else { members.quorums().strong() };
     let mut turns = Turns { questions: 0, last_asked: Instant::now() };
     let (files, mut tls) = (tls_files(&config), tls(&config));
+    let gateways = || other_gateways(&config, &shared.trust, &shared.seats(), shared.me.index());
+    let (trust, handovers, mut asked) = (&shared.trust, &handovers, FuturesUnordered::new());
+    let mut pause = Box::pin(sleep(ASK_INTERVAL));
     loop {
-        if tokio::time::timeout(ASK_INTERVAL, &mut ended).await.is_ok() {
-            return;
-        }
-        let is_connected = shared.published().rtts.len() + 1 >= needed;
-        let gateways = other_gateways(&config, &shared.trust, &shared.seats(), shared.me.index());
-        let Some(gateway) = turns.next(&gateways, is_connected, Instant::now()) else { continue };
-        tls = files.read_again(&tls);
-        match ask(gateway, &tls, &shared.trust, &handovers).await {
+        let (gateway, answer): (String, _) = tokio::select! {
+            () = &mut ended => return,
+            Some(answered) = asked.next() => answered,
+            () = &mut pause => {
+                pause.set(sleep(ASK_INTERVAL));
+                let is_connected = shared.published().rtts.len() + 1 >= needed;
+                if let Some(gateway) = turns.next(&gateways(), is_connected, Instant::now()).cloned() {
+                    tls = files.read_again(&tls);
+                    let tls = tls.clone();
+                    asked.push(async move { (gateway.clone(), ask(&gateway, &tls, trust, handovers).await) });
+                }
+                continue;
+            }
+        };
+        match answer {
             Ok(false) => failures = 0,
             Ok(true) => {
                 tracing::info!(
@@ -213,8 +228,8 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
                 failures += 1;
                 // Log a warning when all gateways have failed, one after the other. Do not warn
                 // again until a gateway has answered.
-                if failures == gateways.len() {
-                    warn_of_silence(gateway, &why);
+                if failures == gateways().len() {
+                    warn_of_silence(&gateway, &why);
                 } else {
                     tracing::debug!(event = "gateway_silent", gateway, why, "{gateway}: {why}");
                 }
@@ -273,35 +288,45 @@ pub(crate) async fn look_before_leading(config: &FileConfig, keys: &Keys) {
         && trust.members().is_pair()
         && trust.members().counts(me)
     {
-        let (gateways, tls) = (other_gateways(config, &trust, trust.seats(), me.index()), tls(config));
-        let mut asked: FuturesUnordered<_> =
-            gateways.iter().map(|gateway| ask(gateway, &tls, &trust, &directory)).collect();
-        loop {
-            match asked.next().await {
-                Some(Ok(true)) => break,
-                Some(_) => {}
-                None => return,
-            }
+        let gateways = other_gateways(config, &trust, trust.seats(), me.index());
+        // A primary must start without its standby, so it waits only for the name server.
+        let given_up = async {
+            let hosts = gateways.iter().filter_map(|gateway| gateway.rsplit("://").next());
+            futures_util::future::join_all(hosts.map(tokio::net::lookup_host)).await;
+            sleep(GATEWAY_TIMEOUT).await;
+        };
+        tokio::select! {
+            answer = ask_all(&gateways, config, &trust, &directory) => if answer != Ok(true) { return },
+            () = given_up => return,
         }
         tracing::info!(event = "later_epoch", "another node proves that a later epoch has begun");
     }
 }
 
-/// Asks each gateway in turn until one proves that a later epoch has begun. If no gateway answers,
-/// the error holds the first gateway's address and the reason why it failed.
-async fn ask_all(config: &FileConfig, trust: &TrustRoot, directory: &Path) -> Result<bool, (String, String)> {
-    let (mut has_answer, mut silent) = (false, None);
-    for gateway in gateways(config, trust) {
-        match ask(&gateway, &tls(config), trust, directory).await {
-            Ok(true) => return Ok(true),
-            Ok(false) => has_answer = true,
-            Err(why) => {
+/// Asks all gateways at once, until one proves that a later epoch has begun. Once one has answered, the others get
+/// [`GATEWAY_TIMEOUT`] more. If none answers, the error holds a gateway's address and the reason why it failed.
+async fn ask_all(
+    gateways: &[String],
+    config: &FileConfig,
+    trust: &TrustRoot,
+    directory: &Path,
+) -> Result<bool, (String, String)> {
+    let tls = &tls(config);
+    let ask = |gateway| async move { (gateway, ask(gateway, tls, trust, directory).await) };
+    let mut asked: FuturesUnordered<_> = gateways.iter().map(String::as_str).map(ask).collect();
+    let (mut answered, mut silent) = (None::<Instant>, None);
+    loop {
+        let left = answered.map_or(Duration::MAX, |at| GATEWAY_TIMEOUT.saturating_sub(at.elapsed()));
+        match timeout(left, asked.next()).await {
+            Ok(Some((_, Ok(true)))) => return Ok(true),
+            Ok(Some((_, Ok(false)))) => answered = answered.or(Some(Instant::now())),
+            Ok(Some((gateway, Err(why)))) => {
                 tracing::debug!(event = "gateway_silent", gateway, why, "{gateway}: {why}");
-                silent.get_or_insert((gateway, why));
+                silent.get_or_insert((gateway.to_owned(), why));
             }
+            Ok(None) | Err(_) => return silent.filter(|_| answered.is_none()).map_or(Ok(false), Err),
         }
     }
-    silent.filter(|_| !has_answer).map_or(Ok(false), Err)
 }
 
 /// Asks the gateways whether a later epoch has begun, and returns `true` if so. A node calls this
@@ -321,7 +346,7 @@ pub(crate) async fn catch_up(
     }
     let mut was_silent = false;
     loop {
-        match ask_all(config, trust, &directory).await {
+        match ask_all(&gateways(config, trust), config, trust, &directory).await {
             Ok(true) => return Ok(true),
             Ok(false) => was_silent = false,
             Err((gateway, why)) => {
@@ -334,7 +359,7 @@ pub(crate) async fn catch_up(
         if !is_joining {
             return Ok(false);
         }
-        tokio::time::sleep(ASK_INTERVAL).await;
+        sleep(ASK_INTERVAL).await;
     }
 }
 

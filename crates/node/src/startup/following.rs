@@ -14,7 +14,10 @@ use quorate_types::Seq;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long a member may take to answer.
+/// How long the connection to a member may take to open. It outlasts one silent name server, but an operator's
+/// command waits for the result.
+const OPEN_LIMIT: Duration = Duration::from_secs(7);
+/// How long a member may then take to answer.
 const MARK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many characters of a gateway's error the node repeats.
 const MAX_ERROR_CHARS: usize = 200;
@@ -56,7 +59,9 @@ fn confirmed(mut heights: Vec<Seq>, faults: u16) -> Seq {
 
 async fn mark(gateway: &str, tls: &Tls, nonce: Nonce) -> Result<ReadMark, String> {
     let request = v1::GetMarkRequest { nonce: nonce.to_vec() };
-    let mark = call(gateway, tls, MARK_TIMEOUT, |mut api| async move { api.get_mark(request).await }).await?;
+    let mark =
+        call(gateway, tls, (OPEN_LIMIT, MARK_TIMEOUT), |mut api| async move { api.get_mark(request).await })
+            .await?;
     mark_from(&mark).map_err(|_| "the answer is malformed".to_owned())
 }
 
