@@ -3,6 +3,8 @@
 #
 # One Prometheus may scrape several ledgers. So a rule that compares replicas first takes the labels
 # `ledger` and `id` from quorate_ledger_info, and then groups by them.
+#
+# Nodes up to 0.3 do not count the members that vote, so their links stand in.
 groups:
   - name: quorate
     rules:
@@ -17,10 +19,10 @@ groups:
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }} gives Prometheus no metrics: it is down, or its client API is out of reach"}
       - alert: NoQuorum
-        expr: max by (ledger, id) (quorate_consensus_connected_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) < max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
+        expr: max by (ledger, id) ((quorate_consensus_voting_members or on (job, instance) quorate_consensus_connected_members) * on (job, instance) group_left (ledger, id) quorate_ledger_info) < max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
         for: 15s
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.ledger }}: no scraped replica reaches enough members to commit; the best one is connected to {{ $value }}, itself included: see quorate why"}
+        annotations: {summary: "{{ $labels.ledger }}: too few members vote to commit; the best scraped replica counts {{ $value }}: see quorate why"}
       - alert: NoCommits
         expr: max by (ledger, id) (quorate_mempool_txs * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 0 and max by (ledger, id) (increase(quorate_blocks_total[30s]) * on (job, instance) group_left (ledger, id) quorate_ledger_info) == 0
         for: 15s
@@ -41,7 +43,7 @@ groups:
         labels: {severity: page}
         annotations: {summary: "{{ $labels.ledger }}: blocks are executed, but no quorum certifies them: see quorate why"}
       - alert: NoFaultTolerated
-        expr: max by (ledger, id) (quorate_consensus_connected_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) == max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info) and max by (ledger, id) (quorate_consensus_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) > max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
+        expr: max by (ledger, id) ((quorate_consensus_voting_members or on (job, instance) quorate_consensus_connected_members) * on (job, instance) group_left (ledger, id) quorate_ledger_info) == max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info) and max by (ledger, id) (quorate_consensus_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) > max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $labels.ledger }}: the ledger works, but stops if one more replica fails: see quorate status"}

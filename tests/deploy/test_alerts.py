@@ -31,6 +31,7 @@ HEALTHY = {
     'consensus_state{state="halted"}': "0+0",
     'consensus_state{state="learner"}': "0+0",
     'consensus_state{state="normal"}': "1+0",
+    "consensus_voting_members": "4+0",
     "consensus_view": "0 1 2 3 4+0",
     "history_damaged_files": "0+0",
     "mempool_txs": "1+0",
@@ -53,12 +54,12 @@ DOWN = None
 FAULTS = {
     "NoMetrics": (45, ALL, DOWN),
     "NodeDown": (75, ONE, DOWN),
-    "NoQuorum": (15, ALL, {"consensus_connected_members": "2+0"}),
+    "NoQuorum": (15, ALL, {"consensus_voting_members": "2+0"}),
     "NoCommits": (30, ALL, {"blocks_total": "5+0"}),
     "BadService": (135, ALL, {"consensus_bad_service": "0 1 0 1 0 1 0 1+0"}),
     "TwoResults": (15, ONE, {"consensus_sequence_two_results": "0 7+0"}),
     "NoCertificates": (75, ALL, {"consensus_sequence_certified": "0+0"}),
-    "NoFaultTolerated": (60, ALL, {"consensus_connected_members": "3+0"}),
+    "NoFaultTolerated": (60, ALL, {"consensus_voting_members": "3+0"}),
     "Unreplicated": (60, ONE, {"unreplicated_blocks": "1+0"}),
     "MemberSilent": (60, ALL, {'peer_connected{peer="bob"}': "0+0"}),
     "KeysUsedTwice": (15, ONE, {'peer_rivals{peer="bob"}': "0 1+0"}),
@@ -77,11 +78,11 @@ FAULTS = {
 }
 
 IDLE = ["blocks_total", "mempool_txs", "consensus_sequence_certified", "consensus_sequence_executed"]
-SIZES = ["consensus_members", "consensus_quorum_size", "consensus_connected_members"]
+SIZES = ["consensus_members", "consensus_quorum_size", "consensus_voting_members"]
 HARMLESS = {
     "an idle ledger": (ALL, dict.fromkeys(IDLE, "0+0")),
     "a ledger of one": (ALL, dict.fromkeys(SIZES, "1+0")),
-    "one replica without peers": (ONE, {"consensus_connected_members": "1+0", 'peer_connected{peer="bob"}': "0+0"}),
+    "one replica without peers": (ONE, {"consensus_voting_members": "1+0", 'peer_connected{peer="bob"}': "0+0"}),
     "one bad primary": (ALL, {"consensus_bad_service": "0 1 0+0"}),
     "one replica with bad service": (ONE, {"consensus_bad_service": "1+0"}),
     "a small error of a clock": (ONE, {"clock_seconds": f"0.4+{STEP}"}),

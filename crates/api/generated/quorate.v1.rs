@@ -1324,8 +1324,8 @@ pub struct PeerStatus {
     pub connected: bool,
     #[prost(uint64, tag = "4")]
     pub rtt_us: u64,
-    /// Why this replica fails to connect to the member. Empty if the connection works. Also empty if
-    /// the member has the lower index, since that side reports the failure.
+    /// Why this replica fails to connect to the member. Empty if the connection works. Releases up to
+    /// 0.3 report only members with a higher index.
     #[prost(string, tag = "5")]
     pub unreachable: ::prost::alloc::string::String,
     /// Normally empty. If two nodes connect to this replica with this member's keys, the list has the
@@ -1335,6 +1335,9 @@ pub struct PeerStatus {
     /// Releases up to 0.2 leave it out.
     #[prost(message, optional, tag = "7")]
     pub traffic: ::core::option::Option<Traffic>,
+    /// Whether the member has told this replica that it does not vote. Releases up to 0.3 do not tell.
+    #[prost(bool, tag = "8")]
+    pub abstains: bool,
 }
 /// What a replica has sent to a peer in the last five seconds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -28,6 +28,8 @@ pub mod alarm {
     pub const SLOW_SIGNER: &str = "slow-signer";
     /// Transactions have been late for long, or ledger time has stayed behind (V14).
     pub const BAD_SERVICE: &str = "bad-service";
+    /// The node cannot use a certificate file, and keeps what that file had before.
+    pub const CERTIFICATE_IGNORED: &str = "certificate-ignored";
 }
 
 /// The values of [`v1::Status::why_kind`].

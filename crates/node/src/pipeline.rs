@@ -40,3 +40,4 @@ pub(crate) mod signer;
 pub(crate) mod state_server;
 mod upkeep;
 pub(crate) mod verify;
+pub(crate) mod voters;

@@ -30,11 +30,16 @@ pub struct Prometheus<'m> {
 }
 
 impl<'m> Prometheus<'m> {
-    /// Scrapes the four members of docs/operate/one-organisation.md, over TLS.
+    /// Scrapes the four members of docs/operate/production.md, over TLS.
     pub fn on(machine: &'m Machine) -> Self {
         let with_tls = ["scheme:", "tls_config:", "  ca_file:"]
             .into_iter()
             .fold(CONFIGURATION.to_owned(), |text, key| text.replace(&format!("# {key}"), key));
+        // Prometheus has the machine's network, but not its names.
+        let names = ["alice", "bob", "carol", "dave"].into_iter().zip(1..);
+        let with_tls = names.fold(with_tls, |text, (name, number)| {
+            text.replace(&format!("{name}.example.com"), &format!("10.0.0.{number}"))
+        });
         Self::start(Some(machine), &machine.home, "127.0.0.1", &with_tls, 4)
     }
 
@@ -86,6 +91,12 @@ impl<'m> Prometheus<'m> {
         }
         let active = rules.iter().filter(|rule| rule["state"] != "inactive");
         active.map(|rule| rule["name"].as_str().unwrap().to_owned()).collect()
+    }
+
+    /// The one value of `query`, if it has one.
+    pub fn value(&self, query: &str) -> Option<f64> {
+        let encoded: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
+        self.ask(&format!("query?query={encoded}"))["result"][0]["value"][1].as_str()?.parse().ok()
     }
 
     /// Returns null while Prometheus starts.

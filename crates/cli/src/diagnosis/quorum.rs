@@ -30,8 +30,8 @@ pub(crate) struct Voters<'s> {
     /// `None` if none of them is voting.
     pub(crate) view: Option<(u64, u64)>,
     /// The names of members that did not answer but are connected to other replicas. These members
-    /// are assumed to be voting, because a replica can vote even if this machine cannot reach its
-    /// client API.
+    /// count as voting unless they tell their peers otherwise, because a replica can vote even if this
+    /// machine cannot reach its client API.
     pub(crate) heard: BTreeSet<&'s str>,
     present: usize,
 }
@@ -52,7 +52,14 @@ impl<'s> Voters<'s> {
         // missed an epoch change still reports connections to former members.
         let epoch = answered.iter().map(|one| one.status.epoch).max();
         let newest = || answered.iter().filter(|one| Some(one.status.epoch) == epoch);
-        let silent = |name: &&str| runs(name) && answered.iter().all(|one| one.name != *name);
+        let abstains = |name: &str| {
+            let reports =
+                newest().flat_map(|one| &one.status.peers).filter(|peer| peer.connected && peer.name == name);
+            // One replica that claims this for a voter is outweighed by the others.
+            reports.map(|peer| if peer.abstains { 1 } else { -1 }).sum::<i32>() > 0
+        };
+        let silent =
+            |name: &&str| runs(name) && !abstains(name) && answered.iter().all(|one| one.name != *name);
         let heard: BTreeSet<&str> =
             newest().flat_map(|one| one.peers.iter().copied()).filter(silent).collect();
         let group = |one: &Answered<'_>| {

@@ -5,6 +5,7 @@ use crate::api::chain::{Chain, authorities_expiry_ms};
 use crate::api::tls_setup::{Served, Versions, read_authorities, read_certificates, read_own};
 use crate::config::{ApiSection, FileConfig};
 use crate::error::TlsError;
+use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
 use quorate_proof::genesis_file::time_text;
 use quorate_system::wall_ms;
@@ -201,6 +202,17 @@ impl Watcher {
         due
     }
 
+    /// Says which files the last check has ignored, and why.
+    fn ignored(&self) -> Vec<String> {
+        let text = |(file, note): &(PathBuf, Note)| match note {
+            Note::Ignored(why) => {
+                Some(format!("it cannot use {}, and keeps its old certificates: {why}", file.display()))
+            }
+            _ => None,
+        };
+        self.logged.keys().filter_map(text).collect()
+    }
+
     /// Treats each file on its own, so that a bad certificate cannot keep a removed authority in
     /// force.
     fn renew(&self, host: Option<&str>, now_ms: u64) -> Vec<(PathBuf, Note)> {
@@ -267,15 +279,16 @@ fn own_api(shared: &Shared) -> String {
 
 /// Watches the certificate files until the epoch ends or the node stops.
 pub(crate) async fn run(tls: Option<Arc<RenewedTls>>, config: FileConfig, shared: Arc<Shared>) {
+    let report = |ignored| *lock(&shared.ignored_certificates) = ignored;
     tokio::select! {
-        () = watch_files(Watcher::new(tls, &config), || own_api(&shared)) => {}
+        () = watch_files(Watcher::new(tls, &config), || own_api(&shared), report) => {}
         () = shared.ended() => {}
     }
 }
 
 /// Watches the certificate files of a node that waits to join.
 pub(crate) async fn run_outside(tls: Option<Arc<RenewedTls>>, config: &FileConfig) -> Infallible {
-    watch_files(Watcher { is_member: false, ..Watcher::new(tls, config) }, String::new).await;
+    watch_files(Watcher { is_member: false, ..Watcher::new(tls, config) }, String::new, drop).await;
     std::future::pending().await
 }
 
@@ -284,12 +297,12 @@ pub(crate) async fn run_for(server: &'static str, tls: Arc<RenewedTls>) {
     let (tls, logged) = (Some(tls), BTreeMap::new());
     let watcher =
         Watcher { server, tls, gateways_cert: None, gateways_trust: None, is_member: false, logged };
-    watch_files(watcher, String::new).await;
+    watch_files(watcher, String::new, drop).await;
 }
 
 /// Checks the files every `CHECK_INTERVAL`. `api` returns the URL at which clients reach this node,
-/// or an empty string if that is not known.
-async fn watch_files(mut watcher: Watcher, api: impl Fn() -> String) {
+/// or an empty string if that is not known. `report` gets what each check has ignored.
+async fn watch_files(mut watcher: Watcher, api: impl Fn() -> String, report: impl Fn(Vec<String>)) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     loop {
         ticks.tick().await;
@@ -300,6 +313,7 @@ async fn watch_files(mut watcher: Watcher, api: impl Fn() -> String) {
         });
         let Ok(checked) = checked.await else { return };
         watcher = checked;
+        report(watcher.ignored());
     }
 }
 

@@ -48,6 +48,7 @@ pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     match status.phase {
         Phase::Normal => pair::obstacle(shared.trust.members(), &status)
             .or_else(|| why_no_quorum(reachable, needed, shared.silence_ms()).map(|why| in_role(shared, why)))
+            .or_else(|| why_too_few(shared.voting(&published), needed).map(|why| in_role(shared, why)))
             .or_else(|| bad_service(shared, &status)),
         Phase::Starting => Some(super::status::why_starting(shared, &status)),
         Phase::ViewChange => Some(format!("waits for view {} to begin", status.view)),
@@ -87,6 +88,10 @@ fn why_no_quorum(reachable: usize, needed: usize, silence_ms: u64) -> Option<Str
     } else {
         None
     }
+}
+
+fn why_too_few(voting: usize, needed: usize) -> Option<String> {
+    (voting < needed).then(|| format!("a quorum needs {needed} members, but only {voting} vote"))
 }
 
 /// Answers `grpc.health.v1`. The status is `SERVING` while the node is ready.

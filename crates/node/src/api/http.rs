@@ -125,6 +125,7 @@ async fn metrics(State(service): State<Service>, headers: HeaderMap) -> impl Int
         quorum,
         members.count(),
     );
+    shared.metrics.voting(shared.voting(&published));
     shared.metrics.unreplicated(shared.unreplicated_blocks(&published.status));
     for (peer, member) in members.iter().filter(|(peer, _)| *peer != published.status.me) {
         let rtt = published.rtts.get(&peer).copied();

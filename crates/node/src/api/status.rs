@@ -37,8 +37,8 @@ impl Service {
                 v1::PeerStatus {
                     member: u32::from(member.get()),
                     name: named.name.clone(),
-                    // The link to a dead member stays open for 10 s.
-                    connected: rtt.is_some() && !published.silent.contains(&member),
+                    connected: published.hears(member),
+                    abstains: shared.voters.abstains(member),
                     rtt_us: rtt.map_or(0, |rtt| u64::try_from(rtt.as_micros()).unwrap_or(u64::MAX)),
                     unreachable: shared.peer_faults.why_unreachable(member),
                     rivals: shared.peer_faults.rivals(member, Instant::now()),
@@ -207,8 +207,10 @@ impl Service {
 fn alarms(shared: &Shared, ledger_time_ms: u64) -> Vec<v1::Alarm> {
     let service = (alarm::BAD_SERVICE, bad_service(shared, &shared.status()));
     let space = shared.disk_alarm().or_else(|| lock(&shared.disk_forecast).clone());
+    let ignored = lock(&shared.ignored_certificates).clone();
     [(alarm::DISK_SPACE, space), (alarm::SLOW_DISK, shared.metrics.slow_disk()), service]
         .into_iter()
+        .chain(ignored.into_iter().map(|text| (alarm::CERTIFICATE_IGNORED, Some(text))))
         .map(|(kind, text)| Some(v1::Alarm::new(kind, text?)))
         .chain(shared.history.alarms())
         .chain([shared.inherited.alarm(), shared.clock_alarm(ledger_time_ms), shared.signer.alarm()])

@@ -81,6 +81,7 @@ pub struct Metrics {
     members: Gauge,
     quorum: Gauge,
     connected: Gauge,
+    voting: Gauge,
     view_timeout: Seconds,
     bad_service: Gauge,
     view_changes: Family<ReasonLabel, Counter>,
@@ -235,6 +236,11 @@ impl Metrics {
                 r,
                 "consensus_connected_members",
                 "connected members, including this one; 0 on a standby without its primary",
+            ),
+            voting: gauge(
+                r,
+                "consensus_voting_members",
+                "members that vote, among this one and those that it hears; a standby counts while it follows its primary",
             ),
             view_timeout: seconds(
                 r,
@@ -495,6 +501,11 @@ impl Metrics {
     pub(crate) fn certificate_expires(&self, expires_ms: Option<u64>, now_ms: u64) {
         let left = |expires_ms: u64| Duration::from_millis(expires_ms.saturating_sub(now_ms)).as_secs_f64();
         self.certificate_left.set(expires_ms.map_or(f64::INFINITY, left));
+    }
+
+    /// Sets how many members vote.
+    pub fn voting(&self, members: usize) {
+        self.voting.set(i64::try_from(members).unwrap_or(i64::MAX));
     }
 
     /// Sets the gauges that describe the replica's progress in consensus and its member set.

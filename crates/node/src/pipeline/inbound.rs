@@ -53,6 +53,7 @@ pub(crate) async fn run(
                 shared.peer_faults.connected(peer);
                 shared.history.connected(peer, &version);
                 shared.marks.connected(peer, &version);
+                shared.voters.connected(peer, &version);
                 shared.clock.connected(&version);
                 primary = (shared.is_standby() && clock_guard::is_understood_by(&version)).then_some(peer);
                 tell_clock(primary);
@@ -67,6 +68,7 @@ pub(crate) async fn run(
                 }
                 shared.history.disconnected(peer);
                 shared.marks.disconnected(peer);
+                shared.voters.disconnected(peer);
                 primary = None;
                 post(core, CoreInput::Event(Event::PeerDown(peer)));
             }
@@ -109,6 +111,7 @@ pub(crate) async fn run(
             }
             NetworkEvent::Frame { peer, ref bytes, .. } if shared.history.receive(peer, bytes) => {}
             NetworkEvent::Frame { peer, ref bytes, .. } if shared.marks.receive(peer, bytes) => {}
+            NetworkEvent::Frame { peer, ref bytes, .. } if shared.voters.receive(peer, bytes) => {}
             NetworkEvent::Frame { ref bytes, .. } if shared.clock.receive(bytes) => {}
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {
                 // Answer a PING here, without passing it to the core. The peer uses PINGs to

@@ -23,6 +23,7 @@ pub(crate) fn version_text(application: &str) -> String {
         env!("CARGO_PKG_VERSION"),
         marks::FEATURE,
         clock_guard::FEATURE,
+        super::voters::FEATURE,
         history::ENTRIES_FEATURE,
         history::FEATURE,
     ]

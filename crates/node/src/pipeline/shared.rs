@@ -12,6 +12,7 @@ use crate::pipeline::marks::Marks;
 use crate::pipeline::pair::ClockAlarm;
 use crate::pipeline::peer_faults::PeerFaults;
 use crate::pipeline::signer::VoteSigner;
+use crate::pipeline::voters::Voters;
 use quorate_api::v1;
 use quorate_engine::Answer;
 use quorate_ledger::SharedState;
@@ -119,6 +120,9 @@ pub(crate) struct Shared {
     /// Whether the data directory is sealed, so that the node only serves as an archive (O1).
     pub(crate) is_sealed: bool,
     pub(crate) marks: Marks,
+    pub(crate) voters: Voters,
+    /// Says which certificate files the node cannot use, and why.
+    pub(crate) ignored_certificates: Mutex<Vec<String>>,
     pub(crate) signer: Arc<VoteSigner>,
     pub(crate) clock: ClockGuard,
     pub(super) primary_clock: ClockAlarm,
@@ -173,6 +177,8 @@ impl Shared {
             state: parts.state,
             waiters: Waiters::default(),
             peer_faults: PeerFaults::default(),
+            voters: Voters::default(),
+            ignored_certificates: Mutex::default(),
             history: History::default(),
             marks: Marks::default(),
             signer: parts.signer,
@@ -226,7 +232,10 @@ impl Shared {
     }
 
     pub(crate) fn publish(&self, published: Published) {
-        *lock(&self.published) = published;
+        let phase = published.status.phase;
+        if std::mem::replace(&mut *lock(&self.published), published).status.phase != phase {
+            self.voters.news.notify_one();
+        }
     }
 
     /// How many milliseconds ago this member last heard from a quorum (X4). The result may be too

@@ -320,7 +320,7 @@ fn spawn_inbound(
         };
         tokio::select! {
             () = shared.ended() => {}
-            _ = async { tokio::join!(shared.marks.run(&replica), watch) } => {}
+            _ = async { tokio::join!(shared.marks.run(&replica), watch, crate::pipeline::voters::tell(&shared, &network)) } => {}
         }
     });
     let (shared, core, verify) = (handles.shared.clone(), handles.core.clone(), handles.verify.clone());

@@ -2,38 +2,18 @@
 
 use super::{ONE_REPLICA, Proxy};
 use crate::operate::proposals::text;
-use quorate_client::{Ed25519Signer, Reference, Signer};
-use quorate_types::layout::{Reader, Writer};
+use crate::tools::agent;
 use serde_json::json;
 use std::fs::{File, read_to_string, rename};
-use std::io::{Read, Write};
-use std::os::unix::net::{UnixListener, UnixStream};
 use support::harness::{Place, until, words};
-
-/// Answers one request for a signature, as an SSH agent does.
-fn sign_once(key: &Ed25519Signer, mut stream: UnixStream) -> std::io::Result<()> {
-    const SIGNATURE: u8 = 14;
-    let mut length = [0; 4];
-    stream.read_exact(&mut length)?;
-    let mut request = vec![0; u32::from_be_bytes(length) as usize];
-    stream.read_exact(&mut request)?;
-    let mut fields = Reader::new(&request[1..]);
-    let (_key, message) = (fields.long().unwrap(), fields.long().unwrap());
-    let signature = Writer::untagged().long(b"ssh-ed25519").long(&key.sign(message).0).finish();
-    let answer = Writer::untagged().u8(SIGNATURE).long(&signature).finish();
-    stream.write_all(&Writer::untagged().long(&answer).finish())
-}
 
 #[test]
 fn a_lost_agent_a_frozen_key_and_a_reopening_are_named() {
     let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     let [socket, away, log] = ["agent.sock", "away.sock", "proxy.log"].map(|name| place.path(name));
-    let key = Ed25519Signer::read_file(&net.dir().join("keys/client.pem"), None).unwrap();
-    let reference = Reference::new(socket.clone(), Reference::DEFAULT_MAX_BYTES, key.public_key()).unwrap();
-    std::fs::write(net.dir().join("agent.pem"), reference.to_string()).unwrap();
-    let agent = UnixListener::bind(&socket).unwrap();
-    std::thread::spawn(move || agent.incoming().flatten().for_each(|stream| drop(sign_once(&key, stream))));
+    let reference = agent::serve(&net.dir().join("keys/client.pem"), &socket);
+    std::fs::write(net.dir().join("agent.pem"), reference).unwrap();
 
     let mut command = net.command(&words("-o json --timeout 60s"));
     command.stderr(File::create(&log).unwrap());

@@ -241,6 +241,10 @@ fn advice(kind: &str) -> (&'static str, &'static str) {
             "wait: the members replace a primary that goes on so. If each primary does, the load is too much \
              for the links: raise view-timeout with quorate operator set (docs/operate/network.md)",
         ),
+        alarm::CERTIFICATE_IGNORED => (
+            "certificate",
+            "mend the file before the node's next start, which may fail; on its machine, run: quorate node check --dir DIR",
+        ),
         alarm::SLOW_DISK => (
             "disk",
             "move the data directory to a faster disk, or stop other programs that write to this disk",

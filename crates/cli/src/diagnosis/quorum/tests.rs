@@ -79,3 +79,16 @@ fn only_votes_of_the_same_view_add_up() {
     let voters = Voters::connected([&alice, &erin].into_iter(), &nowhere);
     assert_eq!((voters.present(), voters.heard), (2, BTreeSet::from(["bob"])));
 }
+
+#[test]
+fn a_member_that_does_not_answer_is_no_spare_if_it_tells_its_peers_that_it_abstains() {
+    let told = |name: &str, others: [&str; 2], abstains: bool| {
+        let mut status = voter(name, 0, &["dave", others[0], others[1]]);
+        status.peers[0].abstains = abstains;
+        status
+    };
+    let present = |statuses: &[v1::Status]| Voters::connected(statuses.iter(), &BTreeSet::new()).present();
+    let alice = told("alice", ["bob", "carol"], true);
+    assert_eq!(present(std::slice::from_ref(&alice)), 3);
+    assert_eq!(present(&[alice, told("bob", ["alice", "carol"], false)]), 4);
+}

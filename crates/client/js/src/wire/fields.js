@@ -125,7 +125,7 @@ export const MESSAGES = {
   TwoResults: { height: "1 uint64", sides: "2 Side[]", },
   Side: { members: "1 uint32[]", },
   PeerStatus: { member: "1 uint32", name: "2 string", connected: "3 bool", rttUs: "4 uint64", unreachable: "5 string",
-    rivals: "6 string[]", traffic: "7 Traffic", },
+    rivals: "6 string[]", traffic: "7 Traffic", abstains: "8 bool", },
   Traffic: { bytesPerSecond: "1 uint64", lossPpm: "2 uint32", fullPpm: "3 uint32", },
   GetWaitsRequest: { },
   Waits: { status: "1 Status", requests: "2 uint64", oldestMs: "3 uint64?", slot: "4 SlotWait",

@@ -95,7 +95,7 @@
  * @typedef {{ height: bigint, sides: Side[], }} TwoResults
  * @typedef {{ members: number[], }} Side
  * @typedef {{ member: number, name: string, connected: boolean, rttUs: bigint, unreachable: string, rivals: string[],
- *   traffic: Traffic | null, }} PeerStatus
+ *   traffic: Traffic | null, abstains: boolean, }} PeerStatus
  * @typedef {{ bytesPerSecond: bigint, lossPpm: number, fullPpm: number, }} Traffic
  * @typedef {{ }} GetWaitsRequest
  * @typedef {{ status: Status | null, requests: bigint, oldestMs: bigint | null, slot: SlotWait | null,

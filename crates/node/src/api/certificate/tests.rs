@@ -292,3 +292,20 @@ async fn a_connection_is_closed_once_its_certificate_would_be_refused() {
     stays.1.write_u8(7).await.unwrap();
     assert_eq!(stays.0.read_u8().await.unwrap(), 7);
 }
+
+#[test]
+fn an_ignored_file_is_reported_until_it_is_mended() {
+    let own = make("10.0.0.1", LONG, None);
+    let node = Node::new(&[&own]);
+    let (_tls, mut watcher) = node.start();
+    let mut ignored = || {
+        watcher.check(API, NOW_MS);
+        watcher.ignored().concat()
+    };
+    assert_eq!(ignored(), "");
+    node.put("tls-key.pem", "");
+    // The log says it only once.
+    assert!(ignored().contains("tls-key.pem") && ignored().contains("tls-key.pem"));
+    node.put_own(&[&own]);
+    assert_eq!(ignored(), "");
+}
