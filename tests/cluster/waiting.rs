@@ -1,5 +1,6 @@
 //! These tests mostly wait for timeouts, so they use little CPU, and many can run together.
 
+mod addresses;
 mod causes;
 mod connections;
 mod current_reads;
@@ -16,4 +17,5 @@ mod pair_alerts;
 #[cfg(feature = "portable")]
 mod portable;
 mod ports;
+mod spares;
 mod unseen;

@@ -14,6 +14,7 @@
 //! - `raising` collects the signatures that raise the rules.
 //! - `setup` gives a testnet the newest rules and `coord`.
 
+pub(crate) mod addresses;
 pub(crate) mod contracts;
 pub(crate) mod council;
 pub(crate) mod details;

@@ -34,7 +34,7 @@ pub(crate) async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
         };
         let shared = shared.clone();
         tokio::spawn(async move {
-            let address = incoming.remote_address();
+            let address = crate::socket::plain(incoming.remote_address());
             let connected = tokio::time::timeout(HANDSHAKE_TIMEOUT, incoming).await;
             let reason = match connected {
                 Ok(Ok(connection)) => match member_of(&connection, &shared) {

@@ -2,10 +2,10 @@
 
 use crate::link::{HANDSHAKE_TIMEOUT, serve};
 use crate::network::{NetworkEvent, Shared, transport};
-use crate::socket::{JUMBO_PAYLOAD_BYTES, SocketHandle};
+use crate::socket::{JUMBO_PAYLOAD_BYTES, SocketHandle, bind, plain};
 use quinn::{Connection, Endpoint, EndpointConfig};
 use quorate_types::ReplicaId;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -18,11 +18,12 @@ const HEAD_START: Duration = Duration::from_secs(1);
 /// A NAT may hold a stale route for this node's port, which each attempt keeps alive. After this long, the
 /// node uses its pauses to try from other ports.
 const OTHER_PORTS_AFTER: Duration = Duration::from_secs(30);
+/// With these words, releases up to 0.2 refuse a higher member's connection. That is no fault to report.
+const OLD_REFUSAL: &str = "the member with the lower index must open the connection";
 
 /// Dials `peer` whenever there is no link to it, until the endpoint closes.
 pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaId) {
-    let is_first = shared.me < peer;
-    let least = if is_first { Duration::ZERO } else { HEAD_START };
+    let least = if shared.me < peer { Duration::ZERO } else { HEAD_START };
     let jitter = Duration::from_micros(u64::from(shared.me.get()) * 7_919 % 20_000);
     let (mut pause, mut failures) = (Duration::ZERO, Failures::default());
     let mut closing = shared.closing.subscribe();
@@ -48,9 +49,11 @@ pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaI
         let connected_at = Instant::now();
         let failed = match connected {
             Some(Ok(connection)) => {
-                let address = connection.remote_address();
-                let served = serve(shared.clone(), peer, connection, true).await;
-                served.err().map(|why| format!("{address}: {why}"))
+                let served = serve(shared.clone(), peer, connection.clone(), true).await;
+                let closed = connection.close_reason().map(|closed| closed.to_string());
+                let old_refusal = closed.filter(|closed| closed.contains(OLD_REFUSAL));
+                let address = plain(connection.remote_address());
+                served.err().map(|why| format!("{address}: {}", old_refusal.unwrap_or(why)))
             }
             Some(Err(why)) => Some(why),
             None => {
@@ -62,9 +65,8 @@ pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaI
         pause = jitter + if has_lasted { MIN_PAUSE } else { (pause * 2).clamp(MIN_PAUSE, MAX_PAUSE) };
         match failed.filter(|_| shared.link(peer).is_none()) {
             None => failures = Failures::default(),
-            // Releases up to 0.2 refuse a higher member's connection, which is no fault to report.
             Some(why) => {
-                if let Some(reason) = failures.add(why, start, Instant::now()).filter(|_| is_first) {
+                if let Some(reason) = failures.add(why, start, Instant::now()) {
                     let _ = shared.events.send(NetworkEvent::Unreachable { peer, reason }).await;
                 }
                 // A refusal from another port comes before the pause has ended.
@@ -76,7 +78,7 @@ pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaI
 
 /// An endpoint that only dials. It ends with its connection.
 fn on_another_port(ip: IpAddr) -> std::io::Result<Endpoint> {
-    let socket = SocketHandle::new(&UdpSocket::bind((ip, 0))?)?;
+    let socket = SocketHandle::new(&bind((ip, 0).into())?)?;
     let mut config = EndpointConfig::default();
     config.max_udp_payload_size(JUMBO_PAYLOAD_BYTES).map_err(std::io::Error::other)?;
     Endpoint::new_with_abstract_socket(config, None, socket, Arc::new(quinn::TokioRuntime))
@@ -102,7 +104,7 @@ impl Failures {
             return None;
         }
         self.reported = Some(reason.clone());
-        Some(reason)
+        Some(reason).filter(|reason| !reason.contains(OLD_REFUSAL))
     }
 }
 
@@ -120,7 +122,7 @@ async fn connect(endpoint: &Endpoint, shared: &Shared, peer: ReplicaId) -> Resul
         tokio::task::spawn_blocking(move || addresses(peer)).await.map_err(|error| error.to_string())?;
     for name in &names {
         let found = match tokio::net::lookup_host(name).await {
-            Ok(found) => in_order(found, own),
+            Ok(found) => in_order(found, |address| has_route(own.ip(), address)),
             Err(error) => {
                 failed.push(format!("{name}: {error}"));
                 continue;
@@ -140,17 +142,28 @@ async fn connect(endpoint: &Endpoint, shared: &Shared, peer: ReplicaId) -> Resul
     Err(if failed.is_empty() { "no address is known".to_owned() } else { failed.join("; ") })
 }
 
-/// Sorts the addresses that a host name resolves to. Addresses of the same IP version as the node's
-/// own socket come first. They are the most likely to work: an IPv4 socket cannot reach IPv6
-/// addresses, and an IPv6 socket may be unable to reach IPv4 addresses.
-fn in_order(found: impl Iterator<Item = SocketAddr>, own: SocketAddr) -> Vec<SocketAddr> {
+/// Whether this machine can send from `own` to `address`. Connecting a UDP socket sends nothing.
+fn has_route(own: IpAddr, address: SocketAddr) -> bool {
+    let to = match address {
+        SocketAddr::V4(four) if own.is_ipv6() => (four.ip().to_ipv6_mapped(), four.port()).into(),
+        _ => address,
+    };
+    bind((own, 0).into()).is_ok_and(|socket| socket.connect(to).is_ok())
+}
+
+/// Sorts the addresses that a host name resolves to. Those that this node can reach come first, and among them
+/// those of IPv4, since the peer may listen only there.
+fn in_order(
+    found: impl Iterator<Item = SocketAddr>,
+    has_route: impl Fn(SocketAddr) -> bool,
+) -> Vec<SocketAddr> {
     let mut addresses: Vec<SocketAddr> = Vec::new();
     for address in found {
         if !addresses.contains(&address) {
             addresses.push(address);
         }
     }
-    addresses.sort_by_key(|address| address.is_ipv6() != own.is_ipv6());
+    addresses.sort_by_cached_key(|address| (!has_route(*address), address.is_ipv6()));
     addresses
 }
 
@@ -180,8 +193,10 @@ mod tests {
         let address = |text: &str| text.parse::<SocketAddr>().unwrap();
         let (six, four, other) = (address("[::1]:7"), address("127.0.0.1:7"), address("10.0.0.1:7"));
         let found = || [six, four, six, other].into_iter();
-        assert_eq!(in_order(found(), address("0.0.0.0:1")), [four, other, six]);
-        assert_eq!(in_order(found(), address("[::]:1")), [six, four, other]);
+        assert_eq!(in_order(found(), |_| true), [four, other, six]);
+        assert_eq!(in_order(found(), |address| address.is_ipv6()), [six, four, other]);
+        let own = address("0.0.0.0:0").ip();
+        assert!(has_route(own, four) && !has_route(own, six));
     }
 
     #[test]
@@ -193,5 +208,6 @@ mod tests {
         assert_eq!(add("unknown host", HANDSHAKE_TIMEOUT).as_deref(), Some("unknown host"));
         assert_eq!(add("unknown host", HANDSHAKE_TIMEOUT + second), None);
         assert_eq!(add("no answer", HANDSHAKE_TIMEOUT + second).as_deref(), Some("no answer"));
+        assert_eq!(add(&format!("10.0.0.1:7238: {OLD_REFUSAL}"), HANDSHAKE_TIMEOUT + second), None);
     }
 }

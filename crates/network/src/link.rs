@@ -34,7 +34,7 @@ pub(crate) async fn serve(
         Ok(Ok(preface)) => preface,
         Ok(Err(PrefaceError::Refused(reason))) => {
             connection.close(1u8.into(), reason.as_bytes());
-            let address = connection.remote_address();
+            let address = crate::socket::plain(connection.remote_address());
             let _ = shared.events.send(NetworkEvent::Refused { address, reason: reason.clone() }).await;
             return Err(reason);
         }

@@ -303,7 +303,7 @@ impl Network {
     /// # Errors
     /// If the address cannot be bound.
     pub fn bind(address: SocketAddr) -> Result<UdpSocket, NetworkError> {
-        UdpSocket::bind(address).map_err(|error| NetworkError::Bind(address, error))
+        crate::socket::bind(address).map_err(|error| NetworkError::Bind(address, error))
     }
 
     /// Like [`Network::start`], but uses `socket`. If an earlier endpoint used the socket, call its

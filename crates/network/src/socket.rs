@@ -7,7 +7,7 @@
 
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
-use socket2::SockRef;
+use socket2::{Domain, SockRef, Socket, Type};
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
@@ -24,6 +24,21 @@ const MAX_CALL_BYTES: usize = 65_507;
 /// all packets of a proposal arrive in one burst. Linux caps the requested size at
 /// `net.core.rmem_max` for receiving and `net.core.wmem_max` for sending.
 const BUFFER_BYTES: usize = 4 << 20;
+
+/// Opens a UDP socket. One on `[::]` serves IPv4 too, whatever the system's default is.
+pub(crate) fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
+    if address.is_ipv6() {
+        let _ = socket.set_only_v6(false);
+    }
+    socket.bind(&address.into())?;
+    Ok(socket.into())
+}
+
+/// `address` as operators know it: a socket for both kinds reports IPv4 addresses as IPv6 ones.
+pub(crate) fn plain(address: SocketAddr) -> SocketAddr {
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}
 
 #[derive(Debug)]
 pub(crate) struct SocketHandle {
@@ -85,5 +100,17 @@ impl AsyncUdpSocket for SocketHandle {
 
     fn may_fragment(&self) -> bool {
         self.inner.may_fragment()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_of_ipv4_is_reported_as_such() {
+        let address = |text: &str| text.parse::<SocketAddr>().unwrap();
+        assert_eq!(plain(address("[::ffff:10.0.0.1]:7")), address("10.0.0.1:7"));
+        assert_eq!(plain(address("[::1]:7")), address("[::1]:7"));
     }
 }

@@ -141,7 +141,7 @@ pub struct PeerSection {
 impl Default for PeerSection {
     fn default() -> Self {
         Self {
-            listen: SocketAddr::from(([0, 0, 0, 0], 7238)),
+            listen: SocketAddr::from((std::net::Ipv6Addr::UNSPECIFIED, 7238)),
             addresses: BTreeMap::new(),
             gateways: Vec::new(),
             gateways_trust: None,
@@ -364,6 +364,9 @@ impl FileConfig {
             }
         }
         let mut config: Self = toml::Value::Table(table).try_into().map_err(parse)?;
+        for listen in [&mut config.api.listen, &mut config.peer.listen] {
+            *listen = quorate_system::listenable(*listen);
+        }
         let base = path.parent().unwrap_or(Path::new("."));
         let node = &mut config.node;
         let api = &mut config.api;

@@ -16,12 +16,12 @@ mod os;
 
 #[cfg(unix)]
 pub use os::{
-    adopt_orphans, avoid_huge_pages, holder_of_port, resident_bytes, signal_when_parent_ends, this_program,
-    with_short_path,
+    adopt_orphans, avoid_huge_pages, holder_of_port, resident_bytes, signal_when_parent_ends, take_groups_of,
+    this_program, with_short_path,
 };
 pub use suspension::suspended;
 #[cfg(unix)]
-pub use unix::{cpu_time, host_name, raise_file_limit};
+pub use unix::{cpu_time, host_name, is_journal, listenable, raise_file_limit};
 
 /// Milliseconds since the Unix epoch, according to this machine's clock.
 pub fn wall_ms() -> u64 {

@@ -89,7 +89,8 @@ fn resident_in(status: &str) -> Option<u64> {
 /// Describes the local process that listens on `port`. Returns `None` if /proc does not show the
 /// process to this user.
 pub fn holder_of_port(protocol: &str, port: u16) -> Option<String> {
-    let table = read_text(format!("/proc/net/{protocol}"))?;
+    let table: String =
+        ["", "6"].iter().filter_map(|kind| read_text(format!("/proc/net/{protocol}{kind}"))).collect();
     let wanted = format!(":{port:04X}");
     let inode = table.lines().skip(1).find_map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
@@ -107,6 +108,14 @@ fn owns(process: &Path, socket: &str) -> bool {
     files
         .flatten()
         .any(|file| std::fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == socket))
+}
+
+/// Gives this process the further groups of `user`, or none. Only root can.
+pub fn take_groups_of(user: Option<&nix::unistd::User>) {
+    let list = |user: &nix::unistd::User| {
+        nix::unistd::getgrouplist(&std::ffi::CString::new(&*user.name).ok()?, user.gid).ok()
+    };
+    let _ = nix::unistd::setgroups(&user.and_then(list).unwrap_or_default());
 }
 
 #[cfg(test)]

@@ -158,6 +158,9 @@ pub(crate) fn processes() -> Option<Vec<Process>> {
     })
 }
 
+/// Does nothing: macOS looks up a user's further groups at each access.
+pub fn take_groups_of(_user: Option<&nix::unistd::User>) {}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,11 +2,25 @@
 
 use nix::sys::resource::{Resource, UsageWho, getrlimit, getrusage, setrlimit};
 use nix::sys::time::TimeValLike;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 /// The name of this machine.
 pub fn host_name() -> Option<String> {
     Some(nix::unistd::gethostname().ok()?.to_string_lossy().into_owned())
+}
+
+/// `address`, but `0.0.0.0` in place of `[::]` on a machine without IPv6. So `[::]` means every address on any machine.
+pub fn listenable(address: SocketAddr) -> SocketAddr {
+    let is_missing = address.ip() == Ipv6Addr::UNSPECIFIED && UdpSocket::bind((address.ip(), 0)).is_err();
+    if is_missing { (Ipv4Addr::UNSPECIFIED, address.port()).into() } else { address }
+}
+
+/// Whether `stream` leads to systemd's journal. The variable alone does not tell, since a process may inherit it.
+pub fn is_journal(stream: impl AsFd) -> bool {
+    let Ok(named) = std::env::var("JOURNAL_STREAM") else { return false };
+    nix::sys::stat::fstat(stream).is_ok_and(|own| named == format!("{}:{}", own.st_dev, own.st_ino))
 }
 
 /// The CPU time of this process so far.

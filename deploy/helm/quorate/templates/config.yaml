@@ -11,7 +11,7 @@ data:
     keys = "/keys"
 
     [api]
-    listen = "0.0.0.0:7238"
+    listen = "[::]:7238"
     {{- if .Values.tls }}
     tls-cert = "/keys/tls.pem"
     tls-key = "/keys/tls-key.pem"

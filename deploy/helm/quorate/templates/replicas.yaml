@@ -52,7 +52,7 @@ spec:
             - proxy
             - --shared
             {{- range $protocol, $port := . }}
-            - --{{ $protocol }}=0.0.0.0:{{ $port }}
+            - --{{ $protocol }}=[::]:{{ $port }}
             {{- end }}
             {{- if $.Values.proxy.tlsSecret }}
             - --tls-cert=/proxy-tls/tls.crt
@@ -65,7 +65,7 @@ spec:
             - --users=/proxy-users/users.toml
             {{- end }}
             {{- with $metrics }}
-            - --metrics=0.0.0.0:{{ . }}
+            - --metrics=[::]:{{ . }}
             {{- end }}
             {{- range $.Values.proxy.args }}
             - {{ quote . }}

@@ -13,6 +13,7 @@ use super::key::agent;
 use super::proposal::{self, Group};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::addresses;
 use crate::governance::documents::MEMBER_WITHDRAW;
 use crate::governance::obstacles::doubts;
 use crate::governance::overrides::{NoQuorum, Overrides};
@@ -226,8 +227,9 @@ async fn propose(
     change: Change,
     ready: &ReadyFrom,
 ) -> Result {
-    // The check of the quorum counts on the new node.
+    // The check of the quorum counts on the new node. Its READY also shows that its client API answers.
     client.access().ready(&change, ready).await?;
+    addresses::warn(context, addresses::joiners_peer(&change), None).await;
     let seating = Seating::new(client, known.newest());
     check_quorum(context, client, known, &change).await?;
     let same = known.proposals.iter().filter(|(_, pending)| pending.change == change);
@@ -358,6 +360,7 @@ async fn address(context: &Context, member: String, (peer, api): (Option<String>
             return Err(bad_address(option, address, fault));
         }
     }
+    addresses::warn(context, peer.as_deref(), api.as_deref()).await;
     decide(context, AccessChange::SetMemberAddress { member, peer, api }).await
 }
 

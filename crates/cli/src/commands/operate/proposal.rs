@@ -6,6 +6,7 @@ mod show;
 use super::member;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::governance::addresses;
 use crate::governance::council::Council;
 use crate::governance::documents::{
     MEMBER_WITHDRAW, PROPOSAL_LIST, PROPOSAL_SHOW, PROPOSAL_WITHDRAW, Withdrawn,
@@ -146,10 +147,12 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
             raise::approve(context, (raises.expect(FOUND), proposal.id), &voters, approval).await
         }
         Matter::Members(change) => {
+            addresses::warn(context, addresses::joiners_peer(change), None).await;
             let is_last = voters.count(&proposal) + 1 >= usize::from(voters.need);
             member::approve(context, (&client, height), (proposal.id, change, is_last), ready, approval).await
         }
         Matter::Access(changes) => {
+            addresses::warn_of_moves(context, changes).await;
             contracts::check_proposed(client.access().since(height), changes).await?;
             let council = Council::of(context, client.clone(), client.access().since(height)).await?;
             council.approve(&proposal, &voters, approval).await

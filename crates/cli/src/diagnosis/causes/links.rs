@@ -107,7 +107,9 @@ impl Snapshot<'_> {
 
     fn isolated(&self, member: usize) -> Finding {
         let name = self.names[member];
-        let why = self.why_unreachable(|a, b| a == member || b == member);
+        // The member's own reason comes first, since it alone knows of its name server and its kind of address.
+        let own = Some(self.why_unreachable(|from, _| from == member)).filter(|why| !why.is_empty());
+        let why = own.into_iter().chain([self.why_unreachable(|_, to| to == member)]).collect::<String>();
         let cause = format!("{name} runs, but no messages pass between it and the others{why}");
         finding(
             member,
@@ -117,11 +119,10 @@ impl Snapshot<'_> {
         )
     }
 
-    /// Reports that members `a` and `b` are not connected. `a` must be the lower index: of any two
-    /// members, the one with the lower index says why it cannot connect.
+    /// Reports that members `a` and `b` are not connected.
     fn disconnected(&self, a: usize, b: usize) -> Finding {
         let (name, other) = (self.names[a], self.names[b]);
-        let why = self.why_unreachable(|from, to| (from, to) == (a, b));
+        let why = self.why_unreachable(|from, to| [(a, b), (b, a)].contains(&(from, to)));
         let cause = format!("{name} and {other} run, but messages between them are lost{why}");
         let action = format!(
             "check the network between {name} and {other}: one must reach the other's peer port over \

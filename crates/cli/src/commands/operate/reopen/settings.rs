@@ -47,9 +47,8 @@ fn listen(address: &str) -> Option<SocketAddr> {
     let (host, port) = host_and_port(address);
     let ip = match host.parse::<IpAddr>() {
         Ok(ip) if ip.is_loopback() => ip,
-        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
         _ if host == "localhost" => Ipv4Addr::LOCALHOST.into(),
-        _ => Ipv4Addr::UNSPECIFIED.into(),
+        _ => Ipv6Addr::UNSPECIFIED.into(),
     };
     Some(SocketAddr::new(ip, port?))
 }
@@ -158,9 +157,10 @@ mod tests {
                 missing_certificate(&member, &path(dir)),
             )
         };
-        assert_eq!(written("same", true), ("127.0.0.9:1".to_owned(), "0.0.0.0:7238".to_owned(), None));
+        let any = |port| quorate_system::listenable((Ipv6Addr::UNSPECIFIED, port).into()).to_string();
+        assert_eq!(written("same", true), ("127.0.0.9:1".to_owned(), any(7238), None));
         let (api, peer, advice) = written("other", false);
-        assert_eq!((&*api, &*peer), ("0.0.0.0:9", "[::]:8"));
+        assert_eq!((api, peer), (any(9), any(8)));
         assert!(advice.unwrap().contains("--host ann.example") && !path("other/own-key.pem").exists());
     }
 }
