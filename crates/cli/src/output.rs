@@ -12,6 +12,7 @@ use quorate_crypto::discretion::without_secrets;
 use quorate_types::ErrorCode;
 use serde_json::Value;
 use std::io::{BufRead, IsTerminal, Read, Write};
+use tracing::Level;
 
 pub(crate) use csv::{may_be_escaped, may_be_guarded};
 pub(crate) use list::List;
@@ -180,7 +181,7 @@ impl Output {
 
     /// Writes `failure` to stderr, even if `--quiet` is given.
     pub(crate) fn report(self, failure: &Failure) {
-        self.labelled(&failure.text(self.is_json()));
+        self.labelled(Level::ERROR, &failure.text(self.is_json()));
     }
 
     /// The same output without `--quiet`, for a problem that would otherwise go unnoticed for ever.
@@ -192,7 +193,8 @@ impl Output {
     /// `warning:`, is coloured.
     pub(crate) fn note(self, text: impl AsRef<str>) {
         if !self.quiet {
-            self.labelled(&harmless(text.as_ref()));
+            let level = if text.as_ref().starts_with("warning:") { Level::WARN } else { Level::INFO };
+            self.labelled(level, &harmless(text.as_ref()));
         }
     }
 
@@ -203,8 +205,14 @@ impl Output {
         }
     }
 
-    fn labelled(self, escaped: &str) {
-        if self.colours_stderr() { to_stderr(colour::labels(escaped)) } else { to_stderr(escaped) }
+    fn labelled(self, level: Level, escaped: &str) {
+        if quorate_system::is_journal(std::io::stderr()) {
+            to_stderr(quorate_node::for_journal(level, escaped))
+        } else if self.colours_stderr() {
+            to_stderr(colour::labels(escaped))
+        } else {
+            to_stderr(escaped)
+        }
     }
 
     pub(crate) fn colours_stderr(self) -> bool {

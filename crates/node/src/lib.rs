@@ -42,7 +42,7 @@ pub use api::server_tls::ServerTls;
 pub use api::status::{LACKS_OPENING, NOT_ADMITTED, TO_ADMIT, VOTES_FROM};
 pub use api::waiting::waiting_at;
 pub use config::FileConfig;
-pub use diagnostics::logging::{init_logging, init_logging_with_colour};
+pub use diagnostics::logging::{Prioritised, for_journal, init_logging, init_logging_with_colour};
 pub use diagnostics::slow_disk::SLOW_DISK;
 pub use diagnostics::stall::results_text;
 pub use diagnostics::{metrics, recording};

@@ -5,6 +5,8 @@ use nix::poll::{PollFd, PollFlags, poll};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use tracing::{Level, Metadata};
+use tracing_subscriber::fmt::MakeWriter;
 
 /// How many log lines could not be written.
 static LOST_LINES: AtomicU64 = AtomicU64::new(0);
@@ -73,6 +75,64 @@ fn write_if_ready(mut to: impl Write + AsFd, line: &[u8], patience_ms: u8) -> io
         to.write_all(part)?;
     }
     Ok(())
+}
+
+/// Makes the writers of log lines. Under systemd, they tell the journal each line's priority.
+pub struct Prioritised<F> {
+    stderr: F,
+    is_journal: bool,
+}
+
+impl<F> Prioritised<F> {
+    /// `stderr` must return a writer to the standard error stream.
+    pub fn new(stderr: F) -> Self {
+        Self { stderr, is_journal: quorate_system::is_journal(io::stderr()) }
+    }
+}
+
+/// Writes whole lines, each behind the priority of `level`, if there is one.
+pub struct Lines<W> {
+    to: W,
+    level: Option<Level>,
+}
+
+impl<W: Write, F: Fn() -> W> MakeWriter<'_> for Prioritised<F> {
+    type Writer = Lines<W>;
+
+    fn make_writer(&self) -> Lines<W> {
+        Lines { to: (self.stderr)(), level: None }
+    }
+
+    fn make_writer_for(&self, about: &Metadata<'_>) -> Lines<W> {
+        Lines { to: (self.stderr)(), level: self.is_journal.then(|| *about.level()) }
+    }
+}
+
+impl<W: Write> Write for Lines<W> {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        match self.level {
+            None => self.to.write_all(lines)?,
+            Some(level) => {
+                self.to.write_all(for_journal(level, &String::from_utf8_lossy(lines)).as_bytes())?
+            }
+        }
+        Ok(lines.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}
+
+/// Begins each of the `lines` with the syslog priority of `level`, which systemd's journal takes off again.
+pub fn for_journal(level: Level, lines: &str) -> String {
+    let priority = match level {
+        Level::ERROR => "<3>",
+        Level::WARN => "<4>",
+        Level::INFO => "<6>",
+        _ => "<7>",
+    };
+    lines.split_inclusive('\n').flat_map(|line| [priority, line]).collect()
 }
 
 /// Returns the log level that `word` names. Also accepts common synonyms that `tracing` does not
@@ -149,7 +209,7 @@ pub fn init_logging_with_colour(config: &FileConfig, terminal: bool, colour: boo
     };
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(|| Lossy { to: Stderr, lost: &LOST_LINES });
+        .with_writer(Prioritised::new(|| Lossy { to: Stderr, lost: &LOST_LINES }));
     let result = if json {
         builder.json().flatten_event(true).try_init()
     } else {

@@ -190,7 +190,7 @@ pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
     }
     options.ports.check(context, &options.protocols)?;
     let log = tracing_subscriber::fmt().with_ansi(context.output.colours_stderr()).with_target(false);
-    drop(log.with_writer(std::io::stderr).try_init());
+    drop(log.with_writer(quorate_node::Prioritised::new(std::io::stderr)).try_init());
     runtime::online(async {
         let listen = |kind| signal(kind).expect("the system must report signals");
         let (mut interrupt, mut terminate) =

@@ -49,3 +49,15 @@ fn a_reader_that_takes_nothing_does_not_stop_the_writer() {
     assert_eq!(error.kind(), io::ErrorKind::WouldBlock);
     drop(reader);
 }
+
+#[test]
+fn the_journal_gets_the_priority_of_every_line() {
+    let written = |level| {
+        let mut lines = Lines { to: Vec::new(), level };
+        lines.write_all(b"one\ntwo\n").unwrap();
+        String::from_utf8(lines.to).unwrap()
+    };
+    assert_eq!(written(Some(Level::WARN)), "<4>one\n<4>two\n");
+    assert_eq!(written(Some(Level::INFO)), "<6>one\n<6>two\n");
+    assert_eq!(written(None), "one\ntwo\n");
+}
