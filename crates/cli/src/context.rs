@@ -356,19 +356,25 @@ impl Context {
     }
 
     /// Connects a client that only reads to one more gateway of the ledger `trust`. The error says why
-    /// that gateway cannot be used.
-    pub(crate) async fn client_at(&self, endpoint: &str, trust: &TrustRoot) -> Result<Client, String> {
+    /// that gateway cannot be used. Its connection must open within `patience`.
+    pub(crate) async fn client_at(
+        &self,
+        endpoint: &str,
+        trust: &TrustRoot,
+        patience: Duration,
+    ) -> Result<Client, String> {
         let builder = Client::builder()
             .endpoints([endpoint])
             .follow_members(false)
             .genesis(trust.clone())
-            .timeout(self.global.timeout);
+            .timeout(patience);
         let mut builder = self.with_tls(builder).map_err(|failure| failure.sentence())?;
         // The first client has reported any problem with the key.
         if let Ok(Some(key)) = self.needed_key(Some(true)) {
             builder = builder.signer(key);
         }
-        builder.connect().await.map_err(|error| match error {
+        let client = builder.connect().await.map(|client| client.with_timeout(self.global.timeout));
+        client.map_err(|error| match error {
             ClientError::Unreachable(why) => {
                 why.split_once(": ").map_or(&*why, |(_, cause)| cause).to_owned()
             }
@@ -425,9 +431,10 @@ pub(crate) fn load_config(file: &NodeFile) -> Result<FileConfig> {
 
 /// Like [`load_config`], but a sealed node keeps its addresses and its certificate.
 pub(crate) fn config_as_written(file: &NodeFile) -> Result<FileConfig> {
-    let path = file.config.clone().unwrap_or_else(|| file.dir.join("quorate.toml"));
-    let environment = environment().map_err(NodeError::from)?;
-    Ok(FileConfig::load(&path, environment.into_iter()).map_err(NodeError::from)?)
+    let (path, environment) = (file.path(), environment().map_err(NodeError::from)?);
+    let config = FileConfig::load(&path, environment.into_iter()).map_err(NodeError::from)?;
+    crate::owner::visit(&path, &config);
+    Ok(config)
 }
 
 /// Reads and checks a genesis file.

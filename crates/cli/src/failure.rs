@@ -20,7 +20,7 @@ use quorate_node::NodeError;
 use quorate_node::config::ConfigError;
 use quorate_types::ErrorCode;
 pub(crate) use silence::is_silence;
-use silence::was_closed;
+use silence::{lacks_addresses, was_closed};
 use std::net::SocketAddr;
 
 /// Why a command failed. Each error code has default texts for `what`, `why` and `fix`. The default
@@ -121,6 +121,11 @@ impl Failure {
     /// Whether this failure is that no gateway answered, and none refused either.
     pub(crate) fn is_silence(&self) -> bool {
         self.code == ErrorCode::Unreachable && self.why.as_deref().is_none_or(is_silence)
+    }
+
+    /// Whether this failure is that no gateway's name could be looked up.
+    pub(crate) fn lacks_addresses(&self) -> bool {
+        self.why.as_deref().is_some_and(lacks_addresses)
     }
 
     /// Whether a gateway has refused for `reason`.
@@ -386,7 +391,10 @@ impl From<NodeError> for Failure {
                 failure
                     .what(format!("{} does not exist", path.display()))
                     .why("a node needs this configuration file")
-                    .fix("create it as in docs/operate/one-organisation.md, or name another file: --config FILE")
+                    .fix("create a node's directory with quorate setup keys, or name another file: --config FILE")
+            }
+            NodeError::Config(ConfigError::Io(path, cause)) if cause.kind() == std::io::ErrorKind::PermissionDenied => {
+                Self::io(path, cause)
             }
             NodeError::Signer(cause) => {
                 failure.why("vote.pem refers to the key of an agent").only_fix(match cause.fault {
@@ -415,6 +423,9 @@ impl From<NodeError> for Failure {
 pub(crate) fn unreachable_fix(why: &str) -> &'static str {
     tls_fix(why).unwrap_or(if Reason::WaitsToJoin.is_in(why) {
         "ask a member; to see what that node lacks, run on its machine: quorate node status --dir DIR"
+    } else if lacks_addresses(why) {
+        "check the host names, and that every name server of this machine answers; if one is slow, allow more \
+         time: --timeout 30s"
     } else if is_silence(why) && was_closed(why) {
         "if the port is forwarded, start the node behind it: quorate node run; otherwise check the address \
          and its scheme, http:// or https://"
@@ -444,6 +455,8 @@ mod tests {
         assert!(fix("https://a:1: invalid peer certificate: UnknownIssuer").contains("--tls-trust"));
         assert!(fix("https://a:1: invalid peer certificate: certificate expired: ...").contains("renew"));
         assert!(fix("http://a:1: tcp connect error").contains("start the replicas"));
+        assert!(fix("http://a:1: dns error; http://b:1: dns error").contains("name server"));
+        assert!(fix("http://a:1: dns error; http://b:1: tcp connect error").contains("start the replicas"));
     }
 
     #[test]

@@ -70,6 +70,7 @@ mod names;
 mod options;
 mod outcome;
 mod output;
+mod owner;
 mod pages;
 mod panics;
 mod parent;
@@ -116,7 +117,9 @@ pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
             output.note(format!("warning: {warning}"));
         }
     }
-    match cli.refusal.map_or_else(|| commands::run(&context, cli.command, Cli::command), Err) {
+    let ended = cli.refusal.map_or_else(|| commands::run(&context, cli.command, Cli::command), Err);
+    owner::leave(output);
+    match ended {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
             output.report(&failure);

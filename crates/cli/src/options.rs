@@ -132,6 +132,13 @@ pub(crate) struct NodeFile {
     pub(crate) config: Option<PathBuf>,
 }
 
+impl NodeFile {
+    /// The path of the configuration file.
+    pub(crate) fn path(&self) -> PathBuf {
+        self.config.clone().unwrap_or_else(|| self.dir.join("quorate.toml"))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

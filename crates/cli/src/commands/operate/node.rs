@@ -10,9 +10,11 @@ use crate::failure::{Failure, Result};
 use crate::governance::wait::Wait;
 use crate::guarded::reap_orphans;
 use crate::options::NodeFile;
+use crate::owner;
 use crate::parent::die_with;
 use crate::schema::{Document, Schema};
 use clap::Subcommand;
+use nix::errno::Errno;
 use quorate_node::{Downgrade, FileConfig};
 use quorate_storage::directory::has_running_node;
 use quorate_types::ErrorCode;
@@ -118,7 +120,9 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
 }
 
 pub(crate) fn check(context: &Context, file: &NodeFile) -> Result {
-    check::run(context, &config_of(context, file)?)
+    let config = config_of(context, file)?;
+    owner::change_nothing();
+    check::run(context, &file.path(), &config)
 }
 
 fn bad_log_level(why: String) -> Failure {
@@ -203,8 +207,10 @@ pub(crate) fn run(
     config.peer.listen = peer_listen.unwrap_or(config.peer.listen);
     let (is_terminal, colour) = (std::io::stderr().is_terminal(), context.output.colours_stderr());
     quorate_node::init_logging_with_colour(&config, is_terminal, colour).map_err(bad_log_level)?;
+    // A refused access would pass for a lost disk, or for a failed one.
+    let refusal = |config: &FileConfig| owner::check(&file.path(), config).err();
     if !quorate_node::is_initialised(&config.node.dir) {
-        return Err(super::backup::not_initialised(&config.node.dir));
+        return Err(refusal(&config).unwrap_or_else(|| super::backup::not_initialised(&config.node.dir)));
     }
     crate::panics::report_to(&config.node.dir);
     if config.storage.cache_mib < FileConfig::default().storage.cache_mib {
@@ -220,7 +226,11 @@ pub(crate) fn run(
         }
         let stop = quorate_node::stop_signal(std::io::stderr().is_terminal());
         let stop = stop.map_err(|error| Failure::new(ErrorCode::Io).what(error.to_string()))?;
-        quorate_node::run(config, |_| {}, stop).await.map_err(|error| {
+        quorate_node::run(config.clone(), |_| {}, stop).await.map_err(|error| {
+            let is_refused = error.to_string().contains(&std::io::Error::from(Errno::EACCES).to_string());
+            if let Some(refusal) = is_refused.then(|| refusal(&config)).flatten() {
+                return refusal;
+            }
             let failure = Failure::from(error);
             match damaged_store_exit.filter(|_| failure.code == ErrorCode::StoreCorrupt) {
                 Some(exit) => failure.exiting(exit),

@@ -29,6 +29,8 @@ fn prepare(
     choose_custody(context, client, config, agent)?;
     let (vote, transport) = quorate_node::make_next_keys(config)?;
     MemberFile::write(&config.node.keys.join(quorate_node::MEMBER_FILES[1]), &name, &vote, &transport)?;
+    // The node needs its next keys before this command ends.
+    crate::owner::hand_over();
     let addresses = addresses(client, seat);
     let ledger = client.trust().ledger();
     Ok((vote.signing(|vote| joiner(&ledger, (name, store.id), (vote, &transport), addresses))?, vote))

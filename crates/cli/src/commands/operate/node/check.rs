@@ -18,6 +18,7 @@ use quorate_storage::directory::{has_running_node, has_unfinished_opening, has_u
 use quorate_types::ErrorCode;
 use serde::Serialize;
 use std::net::{TcpListener, UdpSocket};
+use std::path::Path;
 use utoipa::ToSchema;
 
 #[derive(Serialize, ToSchema)]
@@ -64,8 +65,11 @@ impl Checks {
 }
 
 /// Prints the result of every check. Fails with the first error, whose exit code a start would have.
-pub(super) fn run(context: &Context, config: &FileConfig) -> Result {
+pub(super) fn run(context: &Context, file: &Path, config: &FileConfig) -> Result {
     let mut checks = Checks::default();
+    if let Err(refused) = crate::owner::check(file, config) {
+        checks.add("permissions", Err(refused));
+    }
     checks.add("configuration", settings(config).map(|()| "all settings are valid".to_owned()));
     let api = match read_genesis(&config.node.genesis) {
         Ok(trust) => {
@@ -97,7 +101,7 @@ pub(super) fn run(context: &Context, config: &FileConfig) -> Result {
 /// Checks what the file's syntax alone does not show.
 fn settings(config: &FileConfig) -> Result {
     check_log_level(config).map_err(super::bad_log_level)?;
-    let folder = config.api.access_log.as_deref().and_then(std::path::Path::parent);
+    let folder = config.api.access_log.as_deref().and_then(Path::parent);
     match folder.filter(|folder| !folder.as_os_str().is_empty() && !folder.is_dir()) {
         Some(folder) => Err(Failure::new(ErrorCode::Io)
             .what(format!("{} is no directory", folder.display()))

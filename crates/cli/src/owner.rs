@@ -1,0 +1,203 @@
+//! Keeps a node's files usable for the user who runs the node, when root runs a command on them.
+//!
+//! That user owns the directory of the node's configuration, or else its data directory. What root creates there goes
+//! to this *owner*, and `node check` judges the files with the owner's rights.
+
+use crate::escape::shell_word;
+use crate::failure::{Failure, Result};
+use crate::output::Output;
+use nix::errno::Errno;
+use nix::fcntl::{AtFlags, OFlag, openat};
+use nix::sys::stat::Mode;
+use nix::unistd::{AccessFlags, Gid, Uid, User, faccessat, getegid, geteuid, setegid, seteuid};
+use quorate_node::FileConfig;
+use quorate_types::ErrorCode;
+use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{MetadataExt, fchown};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// No folder of a node lies deeper in its data directory.
+const MAX_DEPTH: usize = 6;
+
+/// The nodes whose configuration this command has read as root.
+static VISITED: Mutex<Vec<Visit>> = Mutex::new(Vec::new());
+
+fn visited() -> MutexGuard<'static, Vec<Visit>> {
+    VISITED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[derive(Clone, Copy)]
+struct Owner {
+    uid: u32,
+    gid: u32,
+}
+
+impl Owner {
+    /// `None` unless root runs this command on the node of another user.
+    fn of(file: &Path, config: &FileConfig) -> Option<Self> {
+        let owner = |path: &Path| path.metadata().ok().filter(|found| found.uid() != 0);
+        let found = owner(folder_of(file)).or_else(|| owner(&config.node.dir))?;
+        geteuid().is_root().then(|| Self { uid: found.uid(), gid: found.gid() })
+    }
+
+    /// Gives the entry `name` of the open `folder` to the owner, with the `depth` levels below it. The owner can
+    /// change these folders meanwhile, so this follows no link, and changes only files that it has open.
+    fn take(self, (folder, path): (&File, &Path), name: &OsStr, depth: usize) {
+        let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
+        let Ok(entry) = openat(folder, name, flags, Mode::empty()).map(File::from) else { return };
+        let Ok(found) = entry.metadata() else { return };
+        if found.is_dir() && depth > 0 {
+            let path = path.join(name);
+            names_in(&path).iter().for_each(|name| self.take((&entry, &path), name, depth - 1));
+        }
+        if found.uid() == 0 && (found.is_dir() || (found.is_file() && found.nlink() == 1)) {
+            let _ = fchown(&entry, Some(self.uid), Some(self.gid));
+        }
+    }
+
+    /// Opens `path` if it is the owner's. The configuration is the owner's too, and could name any folder.
+    fn open(self, path: &Path) -> Option<File> {
+        let folder = File::open(path.join(".")).ok()?;
+        folder.metadata().is_ok_and(|found| found.uid() == self.uid).then_some(folder)
+    }
+}
+
+fn folder_of(file: &Path) -> &Path {
+    file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn names_in(folder: &Path) -> BTreeSet<OsString> {
+    folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
+}
+
+struct Visit {
+    owner: Owner,
+    data: PathBuf,
+    /// The other folders in which commands and nodes create files, with the names that were there before.
+    others: Vec<(PathBuf, BTreeSet<OsString>)>,
+}
+
+impl Visit {
+    fn hand_over(&self) {
+        let (owner, data) = (self.owner, &self.data);
+        for (path, before) in &self.others {
+            let Some(folder) = owner.open(path) else { continue };
+            names_in(path).difference(before).for_each(|name| owner.take((&folder, path), name, 1));
+        }
+        // All of the data directory is the node's: also what a killed command has left, and the root of a new disk.
+        if let Some((folder, name)) = owner.open(folder_of(data)).zip(data.file_name()) {
+            owner.take((&folder, folder_of(data)), name, 0);
+        }
+        if let Some(folder) = owner.open(data) {
+            names_in(data).iter().for_each(|name| owner.take((&folder, data), name, MAX_DEPTH));
+        }
+    }
+}
+
+/// Notes that this command has read `config` from `file`, and may now create files for that node.
+pub(crate) fn visit(file: &Path, config: &FileConfig) {
+    let Some(owner) = Owner::of(file, config) else { return };
+    let (node, log) = (&config.node, config.api.access_log.as_deref());
+    let folders = [Some(folder_of(file)), Some(&node.keys), node.record.as_deref(), log.map(folder_of)];
+    let others = folders.into_iter().flatten().map(|path| (path.to_owned(), names_in(path))).collect();
+    visited().push(Visit { owner, data: node.dir.clone(), others });
+}
+
+/// Gives the owners what root has created so far.
+pub(crate) fn hand_over() {
+    visited().iter().for_each(Visit::hand_over);
+}
+
+/// Like [`hand_over`], at the end of a command. Warns of a data directory that stays root's.
+pub(crate) fn leave(output: Output) {
+    hand_over();
+    let is_roots = |visit: &&Visit| visit.data.metadata().is_ok_and(|found| found.uid() == 0);
+    if let Some(Visit { owner, data, .. }) = visited().iter().find(is_roots) {
+        let fix = chown(Uid::from_raw(owner.uid), &data.join("."));
+        output.note(format!(
+            "warning: {} belongs to root, so the node's user cannot use it: {fix}",
+            data.display()
+        ));
+    }
+}
+
+/// Lets a command that promises to change nothing leave all files as they are.
+pub(crate) fn change_nothing() {
+    visited().clear();
+}
+
+fn user_name(uid: Uid) -> String {
+    User::from_uid(uid).ok().flatten().map_or_else(|| uid.to_string(), |user| user.name)
+}
+
+fn chown(uid: Uid, path: &Path) -> String {
+    format!("chown -R {} {}", user_name(uid), shell_word(path.as_os_str().as_bytes()))
+}
+
+/// Every file and folder that the node needs, with the access that it needs.
+fn needs(file: &Path, config: &FileConfig) -> Vec<(PathBuf, AccessFlags)> {
+    let FileConfig { node, api, peer, .. } = config;
+    let keys =
+        ["vote.pem", "transport.pem", "vote.next.pem", "transport.next.pem"].map(|name| node.keys.join(name));
+    let named = [&node.key_passphrase_file, &api.tls_cert, &api.tls_key, &api.tls_clients];
+    let named =
+        named.into_iter().chain([&peer.gateways_trust, &peer.gateways_cert, &peer.gateways_key]).flatten();
+    let read = [file.to_owned(), node.genesis.clone()].into_iter().chain(keys).chain(named.cloned());
+    let mut needs = Vec::from_iter(read.map(|path| (path, AccessFlags::R_OK)));
+    let mut written =
+        Vec::from_iter(api.access_log.iter().chain([&node.dir]).map(|path| (path.clone(), MAX_DEPTH)));
+    let unused = quorate_storage::directory::folders_set_aside(&node.dir);
+    while let Some((path, depth)) = written.pop() {
+        let inside = names_in(&path).into_iter().filter(|name| depth > 0 && name != "lost+found");
+        written.extend(
+            inside.map(|name| (path.join(name), depth - 1)).filter(|(path, _)| !unused.contains(path)),
+        );
+        needs.push((path, AccessFlags::R_OK | AccessFlags::W_OK));
+    }
+    needs
+}
+
+/// Checks that the node's user may use all files of the node with the configuration `config` from `file`. That user
+/// is the caller, unless root calls for another owner. Then the whole process has that owner's rights for a moment.
+pub(crate) fn check(file: &Path, config: &FileConfig) -> Result {
+    let (needs, base) = (needs(file, config), folder_of(file));
+    // A container may mount this folder, so the folders above it do not count.
+    let Ok(folder) = File::open(base) else { return Ok(()) };
+    let is_refused = |(path, access): &&(PathBuf, AccessFlags)| {
+        let path = path
+            .strip_prefix(base)
+            .map_or_else(|_| std::path::absolute(path), |inside| Ok(Path::new(".").join(inside)));
+        path.is_ok_and(|path| faccessat(&folder, &path, *access, AtFlags::AT_EACCESS) == Err(Errno::EACCES))
+    };
+    let judge = || (geteuid(), needs.iter().find(is_refused));
+    let (user, refused) = match Owner::of(file, config) {
+        Some(owner) => as_user(owner, judge),
+        None => judge(),
+    };
+    let Some((path, access)) = refused else { return Ok(()) };
+    let verb = if access.contains(AccessFlags::W_OK) { "write" } else { "read" };
+    let holder = path.metadata().map(|found| user_name(Uid::from_raw(found.uid())));
+    let whole = if path.starts_with(&config.node.dir) { config.node.dir.join(".") } else { path.clone() };
+    Err(Failure::new(ErrorCode::Permissions)
+        .what(format!("the user {} may not {verb} {}", user_name(user), path.display()))
+        .why(holder.map_or_else(
+            |_| "a directory in its path is closed".to_owned(),
+            |holder| format!("it belongs to {holder}"),
+        ))
+        .only_fix(format!("as root, give it to the node's user: {}", chown(user, &whole))))
+}
+
+/// Runs `work` with the rights of `owner`.
+fn as_user<T>(owner: Owner, work: impl FnOnce() -> T) -> T {
+    let (group, user) = (getegid(), User::from_uid(Uid::from_raw(owner.uid)).ok().flatten());
+    quorate_system::take_groups_of(user.as_ref());
+    let _ = setegid(user.map_or(Gid::from_raw(owner.gid), |user| user.gid));
+    let _ = seteuid(Uid::from_raw(owner.uid));
+    let done = work();
+    let _ = (seteuid(Uid::from_raw(0)), setegid(group));
+    done
+}
