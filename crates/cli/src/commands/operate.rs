@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 mod backup;
+mod card;
 mod debug;
 mod etcd;
 mod genesis;
@@ -15,6 +16,7 @@ pub(crate) mod reopen;
 mod reopened_stores;
 mod role;
 mod rules;
+mod setup;
 mod status;
 mod tls;
 mod verify;
@@ -35,6 +37,9 @@ use verify::Verify;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Prepare a member for production: its keys, certificate and configuration
+    #[command(subcommand)]
+    Setup(setup::Command),
     /// Create and show keys
     #[command(subcommand, alias = "keys")]
     Key(Key),
@@ -118,6 +123,7 @@ pub(crate) enum Command {
 
 /// The documents that these commands write.
 pub(super) const DOCUMENTS: &[&[Schema]] = &[
+    setup::DOCUMENTS,
     key::DOCUMENTS,
     tls::DOCUMENTS,
     password::DOCUMENTS,
@@ -155,6 +161,7 @@ impl Command {
 
 pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
     let done = match command {
+        Command::Setup(command) => setup::run(context, &command),
         Command::Key(command) => key::run(context, &command),
         Command::Tls(command) => tls::run(context, &command),
         Command::Password(command) => password::run(context, &command),

@@ -7,6 +7,7 @@ pub(in crate::commands) mod keys;
 mod show;
 mod taken_names;
 
+use super::card::Card;
 use super::proposal::{self, Group};
 use crate::commands::ledger::reader;
 use crate::context::Context;
@@ -42,7 +43,7 @@ pub(crate) enum Access {
         /// Name of the client
         #[arg(required_unless_present = "file", requires = "public")]
         name: Option<String>,
-        /// Public key of the client, as `quorate key show` prints it, or a file with the key
+        /// Public key of the client, as `quorate key show` prints it, a file with the key, or a member's card
         #[arg(value_name = "KEY")]
         public: Option<String>,
         /// File with one NAME,KEY line for each client, or - to read stdin. Clients that are
@@ -124,7 +125,7 @@ pub(crate) enum Operators {
     Add {
         /// Name of the operator
         name: String,
-        /// Public key of the operator, as `quorate key show` prints it, or a file with the key
+        /// Public key of the operator, as `quorate key show` prints it, a file with the key, or a member's card
         #[arg(value_name = "KEY")]
         public: String,
         /// Add the key as a spare for an existing operator, given by name or key. An operator who
@@ -225,7 +226,9 @@ pub(crate) async fn run(context: &Context, command: Access) -> Result {
     match command {
         Access::Add { name, public, file, allow_same_name, wait } => {
             let list = match (name, public, file) {
-                (Some(name), Some(public), _) => file::List::of(vec![named_key(context, name, &public)?]),
+                (Some(name), Some(public), _) => {
+                    file::List::of(vec![named_key(context, name, &public, |card| card.client)?])
+                }
                 (_, _, Some(file)) => file::read(&file)?,
                 _ => unreachable!("clap requires a name with a key, or a file"),
             };
@@ -255,7 +258,7 @@ pub(crate) async fn run_operators(context: &Context, command: Operators) -> Resu
         Operators::Withdraw { id } => proposal::withdraw(context, &id, Group::MemberOrOperator).await,
         Operators::Add { name, public, spare_of, allow_same_name, wait } => {
             let context = &wait.onto(context);
-            let operator = named_key(context, name, &public)?;
+            let operator = named_key(context, name, &public, |card| card.operator)?;
             let council = Council::meet(context).await?;
             let other = spare_of.map(|other| keys::operator(context, &council.operators, &other));
             let spare_of = other.transpose()?;
@@ -315,11 +318,16 @@ async fn set(context: &Context, settings: &Settings) -> Result {
     council.decide_all(changes).await
 }
 
-fn named_key(context: &Context, name: String, public: &str) -> Result<NamedKey> {
+/// `public` is a key, a file with one, or a member's card, of which `part` then takes one.
+fn named_key(context: &Context, name: String, public: &str, part: fn(Card) -> NamedKey) -> Result<NamedKey> {
     file::check_name(&name).map_err(|why| {
         Failure::input(why, "other people must be able to read and type the name").fix("choose another name")
     })?;
-    Ok(NamedKey { name, key: keys::public_key(context, public)? })
+    let key = match Card::in_file(std::path::Path::new(public)) {
+        Some(card) => part(card?).key,
+        None => keys::public_key(context, public)?,
+    };
+    Ok(NamedKey { name, key })
 }
 
 async fn change_client(

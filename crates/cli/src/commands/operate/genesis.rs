@@ -4,6 +4,7 @@ mod documents;
 pub(super) mod named_keys;
 mod warnings;
 
+use crate::commands::operate::card::Cards;
 use crate::commands::operate::key::MemberFile;
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
@@ -48,6 +49,9 @@ pub(crate) enum Command {
     Check {
         /// Genesis file, or - to read from stdin
         file: PathBuf,
+        /// Also check that the genesis has exactly the members, operators and clients of these cards
+        #[arg(value_name = "CARD")]
+        cards: Vec<PathBuf>,
     },
 }
 
@@ -56,8 +60,11 @@ pub(crate) struct NewGenesis {
     /// Name of the ledger
     #[arg(long, alias = "chain-name")]
     pub(crate) name: String,
+    /// A member's card from `setup keys`. It adds the member with TLS, and its organisation's operator and client
+    #[arg(value_name = "CARD")]
+    pub(crate) cards: Vec<PathBuf>,
     /// A member's member.toml file, followed by the address that other members connect to
-    #[arg(long = "member", required = true, value_name = "MEMBER.toml@HOST:PORT")]
+    #[arg(long = "member", required_unless_present = "cards", value_name = "MEMBER.toml@HOST:PORT")]
     pub(crate) members: Vec<String>,
     /// A client that may write. KEY is a public key (qpk1...), or a file that holds one. Clients
     /// without a NAME are called client0, client1 and so on
@@ -97,8 +104,11 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
             context.output.data(&document, || ledger.to_string());
             Ok(())
         }
-        Command::Check { file } => {
+        Command::Check { file, cards } => {
             let trust = read_genesis(&file)?;
+            if !cards.is_empty() {
+                Cards::read(&cards)?.check(trust.genesis())?;
+            }
             let warnings = all_warnings(trust.genesis());
             let checked = Checked { genesis: Described::of(&trust), valid: true, warnings };
             context.output.data(&GENESIS_CHECK.of(&checked), || format!("valid\n{}", whole_text(&trust)));
@@ -110,10 +120,16 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
 
 fn new(context: &Context, options: NewGenesis) -> Result {
     let scheme = if options.https { "https" } else { "http" };
-    let members = options.members.iter().map(|text| read_member(text, scheme)).collect::<Result<Vec<_>>>()?;
+    let cards = Cards::read(&options.cards)?;
+    let mut members = cards.distinct(|card| &card.member);
+    for text in &options.members {
+        members.push(read_member(text, scheme)?);
+    }
     let n = u16::try_from(members.len()).unwrap_or(u16::MAX);
-    let (clients, operators) =
-        (named_keys::read("client", &options.clients)?, named_keys::read("operator", &options.operators)?);
+    let clients =
+        [cards.distinct(|card| &card.client), named_keys::read("client", &options.clients)?].concat();
+    let operators =
+        [cards.distinct(|card| &card.operator), named_keys::read("operator", &options.operators)?].concat();
     let genesis = Genesis {
         name: options.name,
         created: LedgerTime(wall_ms()),
@@ -200,7 +216,7 @@ fn given_or_in_use(context: &Context, file: Option<&Path>) -> Result<TrustRoot> 
     }
 }
 
-fn public_key(text: &str) -> Result<PublicKey> {
+pub(super) fn public_key(text: &str) -> Result<PublicKey> {
     public_key_from_text(text.trim()).map_err(|error| {
         Failure::new(ErrorCode::BadKey)
             .what(error.to_string())
@@ -222,6 +238,16 @@ pub(super) fn read_member(text: &str, scheme: &str) -> Result<GenesisMember> {
         Failure::input(format!("{} cannot be read", path.display()), error.to_string())
             .fix("use the replica's unchanged member.toml; to create one: quorate key new --role replica")
     })?;
+    member_of(path, member, address, scheme)
+}
+
+/// The member at `address` whose keys are in `member`, from the file at `path`.
+pub(super) fn member_of(
+    path: &Path,
+    member: MemberFile,
+    address: &str,
+    scheme: &str,
+) -> Result<GenesisMember> {
     let (vote, transport) = (public_key(&member.vote)?, public_key(&member.transport)?);
     for (which, key, proof) in
         [("vote", vote, &member.vote_proof), ("transport", transport, &member.transport_proof)]

@@ -119,7 +119,7 @@ fn create(path: &Path, text: &str, mode: u32) -> Result<(), KeyError> {
     })
 }
 
-fn new_key(context: &Context, path: &Path) -> Result<Ed25519Signer> {
+pub(super) fn new_key(context: &Context, path: &Path) -> Result<Ed25519Signer> {
     let (key, passphrase) = (Ed25519Signer::generate(), context.passphrase()?);
     if passphrase.as_ref().is_some_and(|passphrase| passphrase.is_empty()) {
         return Err(KeyError::EmptyPassphrase(path.display().to_string()).into());
@@ -185,19 +185,29 @@ fn token(context: &Context, valid_for: Duration) -> Result {
     Ok(())
 }
 
-fn new_replica(context: &Context, dir: &Path, name: Option<&str>, vote: Option<Reference>) -> Result {
-    let absolute = std::path::absolute(dir).map_err(|error| Failure::io(dir, &error))?;
-    let from_dir =
-        || absolute.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let name = name.map_or_else(from_dir, ToOwned::to_owned);
-    check_new(&name)?;
+/// Creates the keys of the member `name` in `dir`. Returns their public parts, and the files.
+pub(super) fn new_member(
+    context: &Context,
+    dir: &Path,
+    name: &str,
+    vote: Option<Reference>,
+) -> Result<(MemberFile, [PathBuf; 3])> {
+    check_new(name)?;
     std::fs::create_dir_all(dir).map_err(|error| Failure::io(dir, &error))?;
     let files = ["vote.pem", "transport.pem", "member.toml"].map(|file| dir.join(file));
     if let Some(taken) = files.iter().find(|path| path.exists()) {
         return Err(KeyError::Exists(taken.display().to_string()).into());
     }
     let (vote, transport) = (new_or_referred(context, &files[0], vote)?, new_key(context, &files[1])?);
-    let member = MemberFile::write(&files[2], &name, &vote, &transport)?;
+    Ok((MemberFile::write(&files[2], name, &vote, &transport)?, files))
+}
+
+fn new_replica(context: &Context, dir: &Path, name: Option<&str>, vote: Option<Reference>) -> Result {
+    let absolute = std::path::absolute(dir).map_err(|error| Failure::io(dir, &error))?;
+    let from_dir =
+        || absolute.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = name.map_or_else(from_dir, ToOwned::to_owned);
+    let (member, files) = new_member(context, dir, &name, vote)?;
     let key = NewKey {
         role: "replica".to_owned(),
         public: member.vote,

@@ -1,7 +1,8 @@
 //! `quorate tls`: creates a certificate authority, and issues a TLS certificate to each node.
 
-use crate::context::Context;
+use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
+use crate::options::NodeFile;
 use crate::safe_files;
 use crate::schema::{Document, Schema, Time};
 use clap::{Args, Subcommand};
@@ -53,7 +54,7 @@ pub(crate) struct NodeCertificate {
 }
 
 /// Accepts an IP address or a host name, without a port.
-fn host(text: &str) -> Result<String, String> {
+pub(super) fn host(text: &str) -> Result<String, String> {
     let is_label = |label: &str| {
         let allowed = |character: char| character.is_ascii_alphanumeric() || "-_".contains(character);
         (1..=63).contains(&label.len()) && label.chars().all(allowed)
@@ -88,11 +89,32 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
         Tls::New(options) => (TLS_NEW, options),
         Tls::Add(options) => (TLS_ADD, options),
     };
+    // If this is a node's directory, a new key must go to the node's user.
+    drop(load_config(&NodeFile { dir: options.out.clone(), config: None }));
+    let (files, expires_ms) = issue(context, options, matches!(command, Tls::New(_)))?;
+    let issued = Issued { files, hosts: options.hosts.clone(), expires: Time::of(expires_ms) };
+    context.output.data(&document.of(&issued), || issued.files.join("\n"));
+    context.output.note(format!(
+        "{} is valid until {}. Clients and other nodes need {}; keep the keys secret",
+        options.out.join("tls.pem").display(),
+        crate::output::time(expires_ms),
+        options.ca.join("ca.pem").display()
+    ));
+    Ok(())
+}
+
+/// Writes a node's certificate, and before it an authority if that `is_new`. Returns the files, and when the
+/// certificate expires.
+pub(super) fn issue(
+    context: &Context,
+    options: &NodeCertificate,
+    is_new: bool,
+) -> Result<(Vec<String>, u64)> {
     let (ca, ca_key) = (options.ca.join("ca.pem"), options.ca.join("ca-key.pem"));
     let (certificate, key) = (options.out.join("tls.pem"), options.out.join("tls-key.pem"));
     let now_ms = wall_ms() / 1_000 * 1_000;
     let mut files = Vec::new();
-    let authority = if matches!(command, Tls::New(_)) {
+    let authority = if is_new {
         // Check all paths before writing any file. Otherwise an existing file could stop the
         // command halfway.
         if let Some(taken) = [&ca_key, &ca, &key, &certificate].into_iter().find(|path| path.exists()) {
@@ -131,24 +153,13 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
     replace(&certificate, &pem)?;
     files.extend([&certificate, &key]);
     let expires = crate::output::time(expires_ms);
-    let issued = Issued {
-        files: files.iter().map(|file| file.display().to_string()).collect(),
-        hosts: options.hosts.clone(),
-        expires: Time::of(expires_ms),
-    };
-    context.output.data(&document.of(&issued), || issued.files.join("\n"));
     if expires_ms == authority.expires_ms() {
         context.output.note(format!(
             "warning: the authority in {} expires at {expires}, so the certificate does too; renew the authority before then",
             ca.display()
         ));
     }
-    context.output.note(format!(
-        "{} is valid until {expires}. Clients and other nodes need {}; keep the keys secret",
-        certificate.display(),
-        ca.display()
-    ));
-    Ok(())
+    Ok((files.iter().map(|file| file.display().to_string()).collect(), expires_ms))
 }
 
 impl Authority {

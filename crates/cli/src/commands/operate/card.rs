@@ -1,0 +1,175 @@
+//! A member's card: the one public file that its organisation sends to the others.
+
+use super::genesis::{member_of, public_key};
+use super::key::MemberFile;
+use crate::failure::{Failure, Result};
+use crate::names::word;
+use crate::text_files;
+use base64::Engine;
+use quorate_crypto::public_key_to_text;
+use quorate_types::{ErrorCode, Genesis, GenesisMember, NamedKey, PublicKey};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+const HEADING: &str = "# The card of a member of a Quorate ledger. It holds no secret.\n";
+
+/// The file, in TOML.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct CardFile {
+    /// The version of the format.
+    pub(super) card: u32,
+    pub(super) organisation: String,
+    /// `HOST:PORT`, for members and for clients.
+    pub(super) address: String,
+    pub(super) operator: String,
+    pub(super) client: String,
+    /// The certificates of the organisation's authority, in PEM.
+    pub(super) authority: String,
+    pub(super) member: MemberFile,
+}
+
+impl CardFile {
+    pub(super) fn text(&self) -> String {
+        HEADING.to_owned() + &toml::to_string(self).expect("a card must have a TOML form")
+    }
+}
+
+/// A card whose keys and certificates are well-formed.
+#[derive(Debug)]
+pub(super) struct Card {
+    pub(super) member: GenesisMember,
+    pub(super) operator: NamedKey,
+    pub(super) client: NamedKey,
+    /// The certificates in PEM, written anew: nothing else in the sender's text may reach `trust.pem`.
+    pub(super) authority: String,
+}
+
+impl Card {
+    fn read(path: &Path) -> Result<Self> {
+        Self::parse(path, &text_files::read(path)?)
+    }
+
+    fn parse(path: &Path, text: &str) -> Result<Self> {
+        let refused = |why: String| {
+            Failure::input(format!("{} is not a member's card", path.display()), why)
+                .only_fix("use the unchanged file that quorate setup keys has written to the folder cards")
+        };
+        // A parser's error would quote the line, which in another file may be a secret.
+        let file: CardFile = toml::from_str(text).map_err(|error| refused(error.message().to_owned()))?;
+        if file.card != 1 {
+            return Err(refused(format!("it has the format {}, which needs a newer program", file.card)));
+        }
+        let certificates = quorate_api::certificates(file.authority.as_bytes())
+            .map_err(|why| refused(format!("its authority is unusable: {why}")))?;
+        let named = |name: String, key: &str| match public_key(key) {
+            Ok(key) => Ok(NamedKey { name, key }),
+            Err(failure) => Err(refused(failure.headline().to_owned())),
+        };
+        Ok(Self {
+            member: member_of(path, file.member, &file.address, "https")?,
+            client: named(format!("{}-app", file.organisation), &file.client)?,
+            operator: named(file.organisation, &file.operator)?,
+            authority: certificates.iter().map(|der| pem(der)).collect(),
+        })
+    }
+
+    /// The card in the file at `path`, if the file is meant to be one.
+    pub(super) fn in_file(path: &Path) -> Option<Result<Self>> {
+        let text = path.is_file().then(|| text_files::read(path).ok())??;
+        toml::from_str::<toml::Table>(&text).ok()?.contains_key("card").then(|| Self::parse(path, &text))
+    }
+}
+
+fn pem(der: &[u8]) -> String {
+    let lines = der.chunks(48).map(|line| base64::engine::general_purpose::STANDARD.encode(line) + "\n");
+    format!("-----BEGIN CERTIFICATE-----\n{}-----END CERTIFICATE-----\n", String::from_iter(lines))
+}
+
+/// The cards of a ledger's members.
+#[derive(Debug)]
+pub(super) struct Cards(pub(super) Vec<Card>);
+
+impl Cards {
+    pub(super) fn read(paths: &[PathBuf]) -> Result<Self> {
+        let cards: Vec<Card> = paths.iter().map(|path| Card::read(path)).collect::<Result<_>>()?;
+        let shares = |(at, card): (usize, &Card)| {
+            let is_renamed =
+                |other: &&Card| other.operator.key == card.operator.key && other.operator != card.operator;
+            Some([cards[..at].iter().find(is_renamed)?, card].map(|one| word(&one.operator.name).to_string()))
+        };
+        if let Some([first, second]) = cards.iter().enumerate().find_map(shares) {
+            return Err(Failure::input(format!("{first} and {second} have the same operator key"), "each key belongs to one owner")
+                .only_fix("give the members of one organisation the same name for it: quorate setup keys NAME --organisation NAME")
+                .fix("or write that name in each of their cards"));
+        }
+        let mut names = BTreeSet::new();
+        match cards.iter().zip(paths).find(|(card, _)| !names.insert(&card.member.name)) {
+            Some((card, path)) => Err(Failure::input(
+                format!("{} is a second card of {}", path.display(), word(&card.member.name)),
+                "each member has one card",
+            )
+            .only_fix("remove the one that is out of date")),
+            None => Ok(Self(cards)),
+        }
+    }
+
+    /// What `part` takes from each card, but only once what the members of one organisation share.
+    pub(super) fn distinct<T: Clone + PartialEq>(&self, part: impl Fn(&Card) -> &T) -> Vec<T> {
+        let mut found = Vec::new();
+        for one in self.0.iter().map(part) {
+            if !found.contains(one) {
+                found.push(one.clone());
+            }
+        }
+        found
+    }
+
+    /// One line for each fact of these members and keys, which no name can make ambiguous.
+    fn facts<'a>(
+        members: impl Iterator<Item = &'a GenesisMember>,
+        [operators, clients]: [&[NamedKey]; 2],
+    ) -> BTreeSet<String> {
+        let key = |key: &PublicKey| public_key_to_text(key);
+        let member = |one: &GenesisMember| {
+            let (name, peer, api) = (word(&one.name), word(&one.peer), word(&one.api));
+            format!("member {name} at {peer} and {api}, with {} and {}", key(&one.vote), key(&one.transport))
+        };
+        let named = |kind: &str, keys: &[NamedKey]| {
+            Vec::from_iter(
+                keys.iter().map(|one| format!("{kind} {} with {}", word(&one.name), key(&one.key))),
+            )
+        };
+        members.map(member).chain(named("operator", operators)).chain(named("client", clients)).collect()
+    }
+
+    fn own_facts(&self) -> BTreeSet<String> {
+        let (operators, clients) = (self.distinct(|card| &card.operator), self.distinct(|card| &card.client));
+        Self::facts(self.0.iter().map(|card| &card.member), [&operators, &clients])
+    }
+
+    /// A hash of all that the cards say, whatever their order and their line ends.
+    pub(super) fn checksum(&self) -> String {
+        let authority = |card: &Card| format!("authority of {}\n{}", word(&card.member.name), card.authority);
+        let lines = self.own_facts().into_iter().chain(BTreeSet::from_iter(self.0.iter().map(authority)));
+        hex::encode(Sha256::digest(Vec::from_iter(lines).join("\n")))
+    }
+
+    /// Fails unless `genesis` has exactly the members, operators and clients of the cards.
+    pub(super) fn check(&self, genesis: &Genesis) -> Result {
+        let (theirs, own) =
+            (Self::facts(genesis.members.iter(), [&genesis.operators, &genesis.clients]), self.own_facts());
+        let added = theirs.difference(&own).map(|fact| format!("no card has the {fact}"));
+        let Some(first) =
+            added.chain(own.difference(&theirs).map(|fact| format!("it lacks the {fact}"))).next()
+        else {
+            return Ok(());
+        };
+        Err(Failure::new(ErrorCode::BadGenesis)
+            .what("the genesis differs from the cards")
+            .why(first)
+            .only_fix("if a card is missing here, get it from its owner; otherwise do not use this genesis"))
+    }
+}
