@@ -1,4 +1,4 @@
-# Scrapes the four members of docs/operate/one-organisation.md. Each client API serves /metrics.
+# Scrapes the four members of docs/operate/production.md. Each client API serves /metrics.
 global:
   # With the default of one minute, alerts would come up to a minute later.
   evaluation_interval: 5s
@@ -14,6 +14,6 @@ scrape_configs:
     #   cert_file: prometheus.pem
     #   key_file: prometheus-key.pem
     static_configs:
-      - targets: ["10.0.0.1:7238", "10.0.0.2:7238", "10.0.0.3:7238", "10.0.0.4:7238"]
+      - targets: ["alice.example.com:7238", "bob.example.com:7238", "carol.example.com:7238", "dave.example.com:7238"]
 rule_files:
   - alerts.yml

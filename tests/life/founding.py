@@ -1,4 +1,4 @@
-"""Sets up the first ledger of a life, as docs/operate/one-organisation.md says."""
+"""Sets up the first ledger of a life, as docs/operate/production.md says."""
 
 import re
 from pathlib import Path

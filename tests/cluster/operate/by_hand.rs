@@ -1,4 +1,4 @@
-//! Sets up a ledger with encrypted keys, as four operators do when they follow docs/operate/one-organisation.md.
+//! Sets up a ledger with encrypted keys, as four operators do when they follow docs/operate/production.md.
 
 use serde_json::Value;
 use std::net::{TcpListener, UdpSocket};
@@ -33,7 +33,7 @@ pub(crate) fn free_port(address: &str) -> u16 {
 /// The command-line options that decrypt the keys created by [`set_up`].
 pub(crate) const SECRET: [&str; 2] = ["--passphrase-file", "words"];
 
-/// Sets up and starts a ledger of four members as docs/operate/one-organisation.md describes, with encrypted keys.
+/// Sets up and starts a ledger of four members as docs/operate/production.md describes, with encrypted keys.
 /// `options` are passed to `genesis new`. `api` maps a member's name to extra lines for the `[api]`
 /// section of that member's configuration. The replicas listen on the hosts 1 to 4
 /// of `place`. Returns the replicas and their addresses.

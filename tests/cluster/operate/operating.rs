@@ -1,6 +1,6 @@
 //! Runs the commands in the operator documentation exactly as written, on simulated machines.
 
-use crate::operate::organisations::{self, Page, proposal, send};
+use crate::operate::organisations::{self, PAGE as SET_UP, Page, machine, proposal, send};
 use quorate_types::rules::NEWEST;
 use std::path::Path;
 use std::sync::Mutex;
@@ -14,17 +14,15 @@ const BACKUP: &str = include_str!("../../../docs/operate/backup.md");
 pub(crate) const DISASTER: &str = include_str!("../../../docs/operate/disaster.md");
 const MEMBERS: &str = include_str!("../../../docs/operate/members.md");
 const MONITORING: &str = include_str!("../../../docs/operate/monitoring.md");
-const SET_UP: &str = include_str!("../../../docs/operate/one-organisation.md");
 const TLS: &str = include_str!("../../../docs/operate/tls-and-keys.md");
 const UPGRADING: &str = include_str!("../../../docs/operate/upgrading.md");
-/// All pages for operators, except the one on consortia, which `organisations` runs.
-const PAGES: [&str; 11] = [
+/// All pages for operators, except the guide to production, which `organisations` runs.
+const PAGES: [&str; 10] = [
     ACCESS,
     BACKUP,
     DISASTER,
     MEMBERS,
     MONITORING,
-    SET_UP,
     TLS,
     UPGRADING,
     include_str!("../../../docs/operate/checklist.md"),
@@ -51,22 +49,24 @@ impl Blocks {
     }
 }
 
-/// The `quorate.toml` of docs/operate/one-organisation.md.
-fn configuration() -> &'static str {
-    pages::blocks_in(SET_UP, "toml")[0]
-}
-
 pub(crate) fn address(number: usize) -> String {
     format!("10.0.0.{}", number + 1)
 }
 
 fn four_machines(network: &Network) -> [Machine; 4] {
-    [0, 1, 2, 3].map(|number| network.machine(NAMES[number], &address(number)))
+    [0, 1, 2, 3].map(|number| machine(network, number))
 }
 
 /// Rewrites commands that a page shows for Alice, for the member with this `number`.
 fn for_member(number: usize, commands: &str) -> String {
     commands.replace("alice", NAMES[number]).replace("10.0.0.1", &address(number))
+}
+
+/// Puts the addresses of [`set_up`] in place of the members' names.
+fn by_address(commands: &str) -> String {
+    let replaced =
+        |text: String, (number, name)| text.replace(&format!("{name}.example.com"), &address(number));
+    NAMES.iter().enumerate().fold(commands.to_owned(), replaced)
 }
 
 /// Edits `genesis` so that membership changes take effect within seconds on an idle ledger.
@@ -88,39 +88,38 @@ fn copied(from: &Path, to: &Path, names: &[&str]) {
 /// four vote.
 pub(crate) const ALL_VOTE: &str = "quorate -q status";
 
-/// Sets up four members with TLS, each on its own machine, as a single organisation would. Before
+const ROTATE: &str = "quorate member rotate --dir $NODE --key operator.pem";
+
+/// Sets up four members with TLS, each on its own machine, as a single organisation would, but with IP addresses. Before
 /// starting each node, calls `prepare` with the member's machine and name.
 pub(crate) fn set_up(network: &Network, blocks: &Blocks, prepare: impl Fn(&Machine, &str)) -> [Machine; 4] {
     let machines = four_machines(network);
-    let alice = &machines[0];
-    alice.run(blocks.take(SET_UP, "quorate key new"));
-    alice.run(blocks.take(SET_UP, "quorate genesis new"));
-    with_short_epochs(&alice.home.join("genesis.toml"));
-    alice.run("quorate genesis check genesis.toml");
-    alice.run(blocks.take(SET_UP, "quorate tls new"));
-    std::fs::write(alice.home.join("quorate.toml"), configuration()).unwrap();
-    alice.run(blocks.take(SET_UP, "for name in"));
+    make_files(&machines[0], blocks);
     start(&machines, blocks, prepare);
     machines
 }
 
-/// Moves each member's directory from Alice's machine to its own, starts the nodes, and raises the
-/// rules.
+fn make_files(desk: &Machine, blocks: &Blocks) {
+    let block = blocks.take(SET_UP, "# acme, at its desk\nfor name");
+    desk.run(&format!("number=0\n{}", block.replace("$name.example.com", "10.0.0.$((number += 1))")));
+    with_short_epochs(&desk.home.join("genesis.toml"));
+}
+
+/// Moves each member's directory from Alice's home directory to its own, starts the nodes, and raises the rules.
 fn start(machines: &[Machine; 4], blocks: &Blocks, prepare: impl Fn(&Machine, &str)) {
     let alice = &machines[0];
     for (machine, name) in machines.iter().zip(NAMES) {
-        if name != "alice" {
-            std::fs::rename(alice.home.join(name), machine.home.join(name)).unwrap();
-        }
+        copied(&alice.home, &alice.home.join(name), &["genesis.toml", "trust.pem"]);
+        std::fs::rename(alice.home.join(name), machine.home.join(name)).unwrap();
         prepare(machine, name);
-        machine.run(&format!("({}) &", blocks.take(SET_UP, "quorate node init").replace("alice", name)));
+        machine
+            .run(&format!("export ORG={name} NODE={name}; quorate node init --dir {name}; systemctl start"));
     }
-    alice.until(blocks.take(SET_UP, "export QUORATE_GENESIS"));
-    let commands: Vec<&str> = blocks.take(SET_UP, "quorate rules raise").lines().collect();
-    let [raise, write] = commands[..] else { panic!("one raise must be enough") };
+    alice.until(blocks.take(SET_UP, "# Each organisation, at its desk\nexport QUORATE_GENESIS"));
     // A raise needs every member, and so fails while one of them starts.
-    assert!(alice.until(raise).contains(&format!("follows version {NEWEST}")));
-    alice.run(write);
+    let raised = alice.until(blocks.take(SET_UP, "# acme, at its desk\nquorate rules raise"));
+    assert!(raised.contains(&format!("follows version {NEWEST}")));
+    alice.run("quorate kv put hello world");
 }
 
 /// Clients and operators come and go. One member loses its machine, and another loses its disk.
@@ -131,13 +130,9 @@ fn one_organisation(blocks: &Blocks) {
     let network = Network::new(&place);
     let [alice, bob, carol, dave] = set_up(&network, blocks, |_, _| ());
     alice.run(blocks.take(UPGRADING, "quorate rules show"));
-    assert!(
-        blocks.take(SET_UP, "quorate rules raise").contains(blocks.take(UPGRADING, "quorate rules raise")),
-        "set_up has run this command"
-    );
+    assert!(SET_UP.contains(blocks.take(UPGRADING, "quorate rules raise")), "set_up has run this command");
     alice.until(blocks.take(MONITORING, "quorate health"));
-    assert_eq!(alice.until(blocks.take(MONITORING, "curl --fail")).lines().last(), Some("ok"));
-    alice.run(blocks.take(TLS, "quorate tls add"));
+    assert_eq!(alice.until(&by_address(blocks.take(MONITORING, "curl --fail"))).lines().last(), Some("ok"));
 
     // A client gets the right to write and loses it, and a second operator joins.
     for begin in [
@@ -158,7 +153,7 @@ fn one_organisation(blocks: &Blocks) {
     alice.run("quorate kv put hello carol");
     let why = alice.until("quorate why | grep -A 3 'carol  down'");
     assert!(why.contains("start carol"), "{why}");
-    let carol = network.machine("carol", "10.0.0.3");
+    let carol = machine(&network, 2);
     std::fs::remove_dir_all(carol.home.join("carol/data")).unwrap();
     copied(&alice.home, &carol.home, &["client.pem"]);
     carol.run(
@@ -174,8 +169,7 @@ fn one_organisation(blocks: &Blocks) {
     // Alice's disk is lost.
     alice.run(blocks.take(BACKUP, "quorate backup create /backups/trade"));
     alice.run("quorate kv put hello backup");
-    alice.stop_node();
-    alice.run(blocks.take(BACKUP, "quorate node set-aside"));
+    alice.run(blocks.take(BACKUP, "systemctl stop"));
     alice.until(blocks.take(BACKUP, "quorate node recover"));
     alice.until(&admitted("alice"));
     alice.until(ALL_VOTE);
@@ -183,29 +177,31 @@ fn one_organisation(blocks: &Blocks) {
     copy(&bob.home.join("bob"), &alice.home.join("bob"));
     bob.run(blocks.take(UPGRADING, "quorate node downgrade"));
     bob.run("quorate node run --dir bob &");
-    alice.run(blocks.take(BACKUP, "quorate verify alice"));
+    alice.run(blocks.take(BACKUP, "quorate verify $NODE"));
 
-    // Eve joins, and leaves.
+    // Eve joins and leaves, with the operator's key on her machine.
     alice.until(ALL_VOTE);
-    alice.run("quorate tls add --host 10.0.0.5 --out eve");
+    alice.run("quorate setup keys eve --host 10.0.0.5 --organisation acme; cp genesis.toml trust.pem eve");
     let eve = network.machine("eve", "10.0.0.5");
-    std::fs::create_dir(eve.home.join("eve")).unwrap();
-    let files =
-        ["genesis.toml", "quorate.toml", "trust.pem", "operator.pem", "eve/tls.pem", "eve/tls-key.pem"];
-    copied(&alice.home, &eve.home, &files);
-    eve.run(blocks.take(MEMBERS, "quorate key new"));
+    std::fs::rename(alice.home.join("eve"), eve.home.join("eve")).unwrap();
+    copied(&alice.home, &eve.home, &["operator.pem"]);
+    eve.run(
+        "quorate node init --dir eve --join
+        quorate node run --dir eve &
+        quorate member add --dir eve --peer 10.0.0.5:7238 --key operator.pem",
+    );
     eve.until("quorate node status --dir eve | grep 'eve.*normal'");
-    alice.run(blocks.take(MEMBERS, "quorate member remove"));
+    alice.run("quorate member remove eve --key operator.pem");
     eve.until("[ -z \"$(pidof quorate)\" ]");
     alice.until(ALL_VOTE);
 
     // Alice gets new keys.
     let old = std::fs::read(alice.home.join("alice/vote.pem")).unwrap();
-    alice.until(blocks.take(MEMBERS, "quorate member rotate"));
+    alice.until(ROTATE);
     alice.until("[ ! -e alice/vote.next.pem ]");
     assert_ne!(std::fs::read(alice.home.join("alice/vote.pem")).unwrap(), old);
     alice.until(ALL_VOTE);
-    alice.run(blocks.take(MEMBERS, "quorate member address"));
+    alice.run(&by_address(blocks.take(MEMBERS, "quorate member address")));
     alice.run("quorate kv put hello again; quorate topic append orders last-order");
     alice.until("quorate -e https://10.0.0.1:7238 topic read orders | grep last-order");
 
@@ -228,18 +224,14 @@ fn consortium(blocks: &Blocks) {
     let network = Network::new(&place);
     let machines = four_machines(&network);
     let [alice, bob, carol, dave] = &machines;
-    let step1 = organisations::found(&Page::new(), &machines, |machine| {
-        if machine.home == dave.home {
-            let keys = for_member(3, blocks.take(TLS, "mkdir alice"));
-            dave.run(&format!(
-                "mv dave plain\n{keys}mv plain/tls* dave; cp dave/member.toml dave-member.toml"
-            ));
-            let section = "[node]\nkey-passphrase-file = \"words\"";
-            std::fs::write(dave.home.join("quorate.toml"), configuration().replace("[node]", section))
-                .unwrap();
-        }
-    });
-    dave.run("quorate node status --dir dave");
+    let keys_of = |machine: &Machine| match machine.home == dave.home {
+        true => blocks.take(TLS, "(umask 077"),
+        false => organisations::keys(),
+    };
+    // Dave's other keys have the same passphrase.
+    dave.run("export QUORATE_PASSPHRASE_FILE=/root/words");
+    let newcomer = organisations::found(&Page::new(), &machines, keys_of);
+    dave.run("env -u QUORATE_PASSPHRASE_FILE quorate node status --dir $NODE");
 
     // Three operators, each on their own machine, raise the rules.
     alice.run("quorate rules propose --key operator.pem");
@@ -249,9 +241,8 @@ fn consortium(blocks: &Blocks) {
     alice.until(&format!("{} | grep world", blocks.take(ACCESS, "curl --cacert").trim()));
 
     // Dave gets new keys, once two more operators have approved.
-    let rotate = for_member(3, blocks.take(MEMBERS, "quorate member rotate"));
-    let proposed = dave.until(&rotate);
-    let (_, again) = dave.tries(&rotate);
+    let proposed = dave.until(ROTATE);
+    let (_, again) = dave.tries(ROTATE);
     assert!(again.contains("this change is proposed already"), "{again}");
     let approve =
         |proposed: &str| blocks.take(ACCESS, "quorate operator approve").replace("ID", proposal(proposed));
@@ -259,18 +250,19 @@ fn consortium(blocks: &Blocks) {
     for operator in [bob, carol] {
         operator.run(&approve(&proposed));
     }
-    dave.until("[ ! -e dave/vote.next.pem ]");
+    dave.until("[ ! -e $NODE/vote.next.pem ]");
     bob.until(ALL_VOTE);
 
     // Nobody trusts eve's CA, so her statement that she is ready travels as a file.
-    let eve = &network.machine("eve", "10.0.0.5");
-    step1.run(eve, 4);
+    let eve = &machine(&network, 4);
+    newcomer.names_itself(eve);
+    eve.run(organisations::keys());
     send(alice, eve, &["genesis.toml", "trust.pem"]);
+    newcomer.installs(eve);
     eve.run(
-        "cp genesis.toml quorate.toml trust.pem eve
-        quorate node init --dir eve --join
-        quorate node run --dir eve &
-        quorate member request --dir eve --peer 10.0.0.5:7238 > request.toml",
+        "quorate node init --dir $NODE --join
+        systemctl start
+        quorate member request --dir $NODE --peer $HOST:7238 > request.toml",
     );
     eve.until(blocks.take(MEMBERS, "quorate member ready"));
     send(eve, alice, &["request.toml", "ready.txt"]);
@@ -283,7 +275,7 @@ fn consortium(blocks: &Blocks) {
     send(eve, carol, &["ready.txt"]);
     carol
         .run(&blocks.take(MEMBERS, "quorate proposal approve ID --ready").replace("ID", proposal(&proposed)));
-    eve.until("quorate node status --dir eve | grep 'eve.*normal'");
+    eve.until("quorate node status --dir $NODE | grep 'eve.*normal'");
 }
 
 /// A ledger that began without TLS gets it, one node at a time.
@@ -292,16 +284,14 @@ fn tls_later(blocks: &Blocks) {
     let network = Network::new(&place);
     let machines = four_machines(&network);
     let alice = &machines[0];
-    alice.run(blocks.take(SET_UP, "quorate key new"));
-    alice.run(&blocks.take(SET_UP, "quorate genesis new").replace(" --https", ""));
-    alice.run(blocks.take(SET_UP, "quorate tls new"));
-    let plain: Vec<&str> = configuration().lines().filter(|line| !line.contains(".pem")).collect();
-    std::fs::write(alice.home.join("quorate.toml"), plain.join("\n")).unwrap();
-    alice.run(blocks.take(SET_UP, "for name in"));
-    start(&machines, blocks, |_, _| ());
+    make_files(alice, blocks);
+    alice.run("sed -i s/https:/http:/ genesis.toml");
+    start(&machines, blocks, |machine, name| {
+        drop(machine.run(&format!("sed -i.tls /pem/d {name}/quorate.toml")))
+    });
 
     for (number, (machine, name)) in machines.iter().zip(NAMES).enumerate() {
-        std::fs::write(machine.home.join(name).join("quorate.toml"), configuration()).unwrap();
+        machine.run("mv $NODE/quorate.toml.tls $NODE/quorate.toml");
         machine.stop_node();
         machine.run(&format!("quorate node run --dir {name} &"));
         alice.until(&format!("quorate -e https://{}:7238 health", address(number)));

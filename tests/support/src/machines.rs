@@ -57,7 +57,7 @@ exec chroot "$root" cat > /dev/null"#;
 /// variables. The second runs afterwards and saves them.
 const SESSION: (&str, &str) = (
     "cd\n[ ! -e /session ] || . /session\n",
-    "\nexport -p | grep -E 'QUORATE| ORG=| ADDRESS=|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
+    "\nexport -p | grep -E 'QUORATE| ORG=| HOST=| NODE=|CLOCK_AHEAD|LD_PRELOAD' > /session || true",
 );
 
 /// A script that tries everything that a system may refuse to `NETWORK` and `MACHINE`. Some systems
