@@ -117,7 +117,7 @@ from .values import Guarantee, LocalValue, ProvenValue
 from .writer import AsyncPendingWrite, AsyncWriter, PendingWrite, Writer
 from .written import NotSentError, WriteError, Written
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "FAIL_REASONS",
