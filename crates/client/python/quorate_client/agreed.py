@@ -126,7 +126,7 @@ async def agree(reading: Reading, height: int, **what: Any) -> Agreed:
                     except (ProofError, DecodeError) as error:
                         problems[gateway.address] = gateway.caught(error)
             pause = min(2 * pause, _LONGEST_PAUSE_S)
-        late = {gateway.address: NoAnswer(f"{gateway.address}: it has not answered yet") for gateway in asked.values()}
+        late = {one.address: NoAnswer(f"{one.address}: {one.stall or 'it has not answered yet'}") for one in asked.values()}
         raise _failure(reading, agreement.members, list((late | problems).values()))
     finally:
         await cancel(asked)

@@ -34,7 +34,7 @@ from .checks import (
 from .contracts import AsyncContract
 from .endpoint import connect
 from .errors import BAD_KEY, NO_APPLICATION, NO_ENDPOINT, TOO_LARGE, ClientError, InputError, SignerError, TooOldError
-from .failures import is_agreed, is_silence, mistakes
+from .failures import is_agreed, is_silence, mistakes, stalls
 from .following import Follower
 from .gateway import REQUEST_TIMEOUT_S, Gateway, NoAnswer
 from .genesis import Genesis
@@ -175,7 +175,7 @@ class AsyncClient(Sealing):
             by default those in the genesis.
         sessions: A directory in which to store the session, so that later processes can continue it.
             By default, each client that writes starts a new session. A key may have 1,024 sessions at a time.
-        timeout: How many seconds a call waits for an outcome.
+        timeout: How many seconds a call waits for an outcome, or for connections to open.
         valid_for: How many seconds a transaction stays valid after it is signed. The client caps this at nine
             tenths of the ledger's `max-validity`.
         tls_trust: A PEM file with the certificate authorities for https gateways.
@@ -210,6 +210,8 @@ class AsyncClient(Sealing):
         session = Session() if key is None or sessions is None else StoredSession(sessions, genesis.ledger, key.public)
         client = cls(gateways, Trust.of(genesis), key, session)
         client.timeout, client.valid_for = timeout, valid_for
+        for gateway in gateways:
+            gateway.patience = client._patience
         try:
             statuses = await client._handshake()
             if follow_members is not False:
@@ -321,15 +323,18 @@ class AsyncClient(Sealing):
         """Finds out whether operators have added `kv`. They can never remove it."""
         if self._has_kv:
             return
+
+        async def look() -> bool:
+            return await role_proofs.has_added(self, _KV, await self._known_height())
+
         doubt = "; operators may have added `kv`, but no gateway proves it: "
         try:
-            async with asyncio.timeout(min(_LOOK_FOR_KV_S, self.timeout)):
-                is_added = await role_proofs.has_added(self, _KV, await self._known_height())
+            is_added = await self._patience.briefly(look, _LOOK_FOR_KV_S, self.timeout)
             self._has_kv, self._kv_doubt = self._has_kv or is_added, ""
         except TooOldError:
             self._kv_doubt = ""  # The ledger has no block yet.
         except (ClientError, ProofError, TimeoutError) as error:
-            self._kv_doubt = doubt + (str(error) or "too few answer in time")
+            self._kv_doubt = doubt + (str(error) or stalls(self.gateways) or "too few answer in time")
 
     def _draft(self, app: str, data: bytes, number: tuple[int, int] | None) -> Transaction:
         key = self._own_key()
@@ -467,8 +472,9 @@ class AsyncClient(Sealing):
         """Why a submission has no outcome. Lasting causes come first, whichever gateway failed last."""
         refusals = [f"{address} refuses it: {code}" for address, code in submission.refused.items()]
         refusals += [f"{address} says that {OVER_BUDGET}" for address in submission.over_budget]
-        is_told = any(gateway.mistake and gateway.mistake in submission.problem for gateway in self.gateways)
-        causes = [submission.lie, mistakes(self.gateways), *refusals, "" if is_told else submission.problem]
+        is_told = any(why and why in submission.problem for one in self.gateways for why in (one.mistake, one.stall))
+        last = "" if is_told else submission.problem
+        causes = [submission.lie, mistakes(self.gateways), *refusals, stalls(self.gateways), last]
         return "; ".join(dict.fromkeys(filter(None, causes)))
 
     async def _send(self, submission: _Submission) -> Outcome:

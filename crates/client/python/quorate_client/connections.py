@@ -2,7 +2,8 @@
 
 A firewall can forget a connection without closing it. From outside, that looks like a busy node, or
 like a slow link with a large answer. So a silent connection is never closed under its calls. The
-client opens a second one, and if only that answers, uses it from then on.
+client opens a second one, and if only that answers, uses it from then on. The same goes for a
+connection that is slow to open: it outlives the calls that give up on it, and serves the next.
 
 The probes are ordinary calls. HTTP/2 pings would make many proxies close the connection.
 """
@@ -10,13 +11,16 @@ The probes are ordinary calls. HTTP/2 pings would make many proxies close the co
 from __future__ import annotations
 
 import asyncio
+import itertools
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 import grpc
 
 from .errors import ClientError
+from .opening import look_up, trace
 from .wire import SERVICE
 
 # How many long-polling calls may share a connection. Nodes of earlier versions serve at most 200
@@ -28,7 +32,11 @@ _WAITS_PER_CONNECTION = 100
 _QUIET_S, _PROBE_INTERVAL_S = 0.4, 1.0
 # After `_PATIENCE_S` without an answer to a probe, the client tries a new connection. It begins
 # another attempt every `_ATTEMPT_INTERVAL_S`, since TCP and gRPC take ever longer to repeat theirs.
-_PATIENCE_S, _ATTEMPT_INTERVAL_S, _ATTEMPT_LIMIT_S = 0.8, 1.5, 6.0
+_PATIENCE_S, _ATTEMPT_INTERVAL_S = 0.8, 1.5
+# How long these attempts may take, in turn. Few are long, so that a dead gateway ties up few sockets.
+_ATTEMPT_LIMITS_S = (30.0, 6.0, 6.0, 6.0)
+# How long gRPC's first attempt waits for the examination of TLS, and how long an error or a known mistake does.
+_HEAD_START_S, _EXAMINATION_WAIT_S = 1.0, 2.0
 # A node that was only busy answers on both connections at about the same time.
 _GRACE_S = 0.2
 _PROBE_LIMIT_S = 10.0
@@ -47,8 +55,10 @@ _Found = TypeVar("_Found")
 class Connection:
     """A gRPC channel that connects only once, and what the client knows of its health."""
 
-    def __init__(self, channel: grpc.aio.Channel, for_streams: bool) -> None:
+    def __init__(self, channel: grpc.aio.Channel, for_streams: bool, ips: Sequence[str] = ()) -> None:
         self.channel: Any = channel
+        # Where it leads, unless gRPC has looked that up.
+        self.ips = ips
         # Streams of blocks have connections of their own. Otherwise a large block would hold up other
         # answers, such as the renewal of a lock.
         self.for_streams = for_streams
@@ -60,6 +70,8 @@ class Connection:
         # Until when an earlier download may hold up the next answer.
         self.busy_until = 0.0
         self.has_answered = False
+        # Whether it ignores a probe, or is slow to open.
+        self.is_stalled = False
         # Whether nothing has arrived since the last request, and when the next probe is due.
         self.owes, self.probe_at = False, 0.0
         # Done once another connection has taken this one's place.
@@ -70,6 +82,7 @@ class Connection:
     def hear(self) -> None:
         """Records that something has arrived."""
         self.has_answered, self.owes, self.probe_at = True, False, time.monotonic() + _PROBE_INTERVAL_S
+        self.is_stalled = False
         self.heard.set()
 
     def is_up(self) -> bool:
@@ -106,11 +119,12 @@ class Connections:
 
     def __init__(
         self,
-        connect: Callable[[], grpc.aio.Channel],
+        address: str,
+        connect: Callable[..., grpc.aio.Channel],
         find_mistake: Callable[[str], Awaitable[str | None]] | None,
         went_silent: Callable[[], None],
     ) -> None:
-        self._connect, self._find_mistake, self._went_silent = connect, find_mistake, went_silent
+        self._address, self._connect, self._find_mistake, self._went_silent = address, connect, find_mistake, went_silent
         # The connections that take new calls, and all that are open.
         self._current: list[Connection] = []
         self._open: set[Connection] = set()
@@ -120,7 +134,20 @@ class Connections:
         # The lasting obstacle that the last examination found.
         self.mistake: str | None = None
         self._examining: asyncio.Future[None] | None = None
+        self._examined_from = 0.0
+        # The step at which a new connection waits, while the present one is stalled.
+        self._step = ""
         self.is_closed = False
+
+    @property
+    def is_answering(self) -> bool:
+        return any(not (one.for_streams or one.is_stalled) and one.has_answered and one.is_up() for one in self._current)
+
+    @property
+    def stall(self) -> str | None:
+        """What the client is still waiting for, if a connection is stalled."""
+        is_stalled = any(one.is_stalled for one in self._current)
+        return f"{self._step or 'the attempt to connect'} did not finish" if is_stalled else None
 
     def __iter__(self) -> Iterator[Connection]:
         return iter(self._open)
@@ -129,8 +156,12 @@ class Connections:
         """Why the gateway cannot be reached at the moment. `None` if a call is worth a try."""
         if any(one.for_streams == for_streams and one.is_up() for one in self._current):
             return None
-        if time.monotonic() >= self._paused_until and (self.mistake or self._examining is None or not self._examining.done()):
+        if time.monotonic() >= self._paused_until and self.mistake:
             await self._examine()
+        elif self._examining is None:
+            await self._examine(_HEAD_START_S)
+        elif not self._examining.done():
+            await asyncio.wait([self._examining], timeout=max(self._examined_from + _HEAD_START_S - time.monotonic(), 0))
         return self.mistake or (self._failure if time.monotonic() < self._paused_until else None)
 
     async def failed(self, connection: Connection, why: str) -> str:
@@ -140,20 +171,27 @@ class Connections:
             return why
         self._failure = why
         # An attempt that timed out, or that TCP refused, has not come as far as TLS.
-        if self._paused_until <= time.monotonic() < connection.opened + _ATTEMPT_LIMIT_S and "refused" not in why:
-            await self._examine()
+        took = time.monotonic() - connection.opened
+        if self._paused_until <= time.monotonic() and took < min(_ATTEMPT_LIMITS_S) and "refused" not in why:
+            await self._examine(took + _EXAMINATION_WAIT_S)
         self._paused_until = time.monotonic() + _FAILURE_PAUSE_S
         return self.mistake or why
 
-    async def _examine(self) -> None:
+    async def _examine(self, wait: float = _EXAMINATION_WAIT_S) -> None:
+        """Looks for a lasting obstacle. If that takes longer than `wait`, none is known until it ends."""
+
         async def examine() -> None:
             self.mistake = None if self._find_mistake is None else await self._find_mistake(self._failure)
             if self.mistake:
                 self._paused_until = time.monotonic() + _FAILURE_PAUSE_S
 
-        if self._examining is None or self._examining.done():
-            self._examining = self._start(examine())
-        await asyncio.shield(self._examining)
+        if self._examining is None or self._examining.done() or time.monotonic() > self._examined_from + _PROBE_LIMIT_S:
+            if self._examining is not None:
+                self._examining.cancel()
+            self._examining, self._examined_from = self._start(examine()), time.monotonic()
+        _, late = await asyncio.wait([self._examining], timeout=wait)
+        if late:
+            self.mistake = None
 
     def take(self, *, for_streams: bool = False) -> Connection:
         """Returns a connection that has room for another long-polling call, and opens one if necessary."""
@@ -167,7 +205,9 @@ class Connections:
                 self.retire(one)
             elif one.for_streams == for_streams and one.waits < _WAITS_PER_CONNECTION:
                 return one
-        self._current.append(self._new(for_streams))
+        # A connection that works at known addresses spares the next one a slow lookup.
+        ips = next((one.ips for one in self._current if one.ips and one.is_up() and not one.is_stalled), ())
+        self._current.append(self._new(for_streams, ips))
         return self._current[-1]
 
     def begin(self, connection: Connection, waits: bool) -> None:
@@ -210,8 +250,8 @@ class Connections:
         while self._tasks:
             await asyncio.wait(self._tasks)
 
-    def _new(self, for_streams: bool) -> Connection:
-        connection = Connection(self._connect(), for_streams)
+    def _new(self, for_streams: bool, ips: Sequence[str]) -> Connection:
+        connection = Connection(self._connect(ips) if ips else self._connect(), for_streams, ips)
         self._open.add(connection)
         return connection
 
@@ -241,29 +281,43 @@ class Connections:
                     task.cancel()
 
     async def _probe(self, connection: Connection) -> None:
-        code, why = await connection.probe(_PROBE_LIMIT_S)
-        if code is grpc.StatusCode.DEADLINE_EXCEEDED:
-            if not connection.calls:
-                self.retire(connection)
-        elif not connection.has_failed(code, why):
-            connection.hear()
+        while (answer := await connection.probe(_PROBE_LIMIT_S))[0] is grpc.StatusCode.DEADLINE_EXCEEDED:
+            if not connection.calls and time.monotonic() > connection.used + _PROBE_LIMIT_S / 2:
+                return self.retire(connection)
+            # A gateway may send this status at once.
+            await asyncio.sleep(_GRACE_S)
+        if connection.has_failed(*answer):
+            await self.failed(connection, answer[1])
         else:
-            await self.failed(connection, why)
+            connection.hear()
 
     async def _replace(self, old: Connection) -> None:
         """Tries new connections until one answers, which then takes the place of `old`."""
-        await asyncio.sleep(_PATIENCE_S)
-        self._went_silent()
-        attempts: dict[asyncio.Future[bool], Connection] = {}
+        attempts: dict[asyncio.Future[None], Connection] = {}
+        limits, tracing = itertools.cycle(_ATTEMPT_LIMITS_S), None
+        # A connection that has worked answers most probes at once, and then needs no lookup.
+        await asyncio.sleep(pause := _PATIENCE_S / 2 if old.has_answered else 0)
+        # gRPC's own resolver drops answers that take more than a few seconds.
+        looking = self._start(look_up(self._address))
         try:
-            while not (works := [new for task, new in attempts.items() if task.done() and task.result()]):
+            await asyncio.sleep(_PATIENCE_S - pause)
+            self._went_silent()
+            old.is_stalled, self._step = True, ""
+            tracing = self._start(trace(self._address, partial(setattr, self, "_step")))
+            while not (works := [new for new in attempts.values() if new.has_answered]):
                 if self.mistake:
                     await self._examine()
+                ips, is_looking = [], not looking.done()
+                if not is_looking:
+                    ips, looking = looking.result(), self._start(look_up(self._address))
                 if not self.mistake:
-                    new = self._new(for_streams=False)
-                    attempts[self._start(self._attempt(new))] = new
+                    attempts = {task: new for task, new in attempts.items() if new.has_answered or not task.done()}
+                    new = self._new(False, ips)
+                    attempts[self._start(self._attempt(new, next(limits)))] = new
                 end = time.monotonic() + _ATTEMPT_INTERVAL_S
                 while time.monotonic() < end and not any(one.has_answered for one in attempts.values()):
+                    if is_looking and looking.done():
+                        break
                     await asyncio.sleep(_GRACE_S / 2)
             await asyncio.sleep(_GRACE_S)
             if old in self._current:
@@ -271,17 +325,19 @@ class Connections:
                 self.retire(old)
                 old.replaced.set_result(None)
         finally:
+            looking.cancel()
+            if tracing is not None:
+                tracing.cancel()
             for task, new in attempts.items():
                 task.cancel()
                 if new not in self._current:
                     self.retire(new)
 
-    async def _attempt(self, new: Connection) -> bool:
-        code, why = await new.probe(_ATTEMPT_LIMIT_S)
+    async def _attempt(self, new: Connection, limit: float) -> None:
+        code, why = await new.probe(limit)
         if code is grpc.StatusCode.OK:
             new.hear()
         elif new.has_failed(code, why):
             await self.failed(new, why)
         else:
             self.retire(new)
-        return new.has_answered

@@ -105,6 +105,11 @@ def mistakes(gateways: Iterable[Gateway]) -> str:
     return _grouped(f"{gateway.address}: {gateway.mistake}" for gateway in gateways if gateway.mistake and gateway.silent)
 
 
+def stalls(gateways: Iterable[Gateway]) -> str:
+    """The steps of opening a connection that have not finished, in one line. Empty if there are none."""
+    return _grouped(f"{gateway.address}: {gateway.stall}" for gateway in gateways if gateway.stall and not gateway.mistake)
+
+
 def lockout(gateways: Collection[Gateway], faults: int) -> str:
     """Like `mistakes`, but empty unless no gateway answers, and waiting is unlikely to help."""
     refusing = sum(gateway.mistake is not None for gateway in gateways)

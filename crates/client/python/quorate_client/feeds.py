@@ -83,11 +83,15 @@ class _Feed:
             return NoAnswer(f"{self.gateway.address}: {self.gateway.mistake or 'the connection was closed'}")
         return reading.result()
 
+    def is_opening(self) -> bool:
+        """Whether the stream waits for its connection, and has time left."""
+        return not self.stream.has_begun and time.monotonic() < self._opened + self._client.timeout
+
     def may_reopen(self, error: NoAnswer) -> bool:
         """Whether the client should ask the same gateway again, after the stream ended with `error`."""
         if self.gateway.sends_token_next(error, self._had_token):
             return True
-        return not self.late_s and time.monotonic() > self._opened + _SHORT_STREAM_S
+        return not (self.late_s or self.gateway.mistake) and time.monotonic() > self._opened + _SHORT_STREAM_S
 
     def close(self) -> None:
         if self._reading is not None:
@@ -183,9 +187,9 @@ class Feeds:
         """Waits until a stream has news, the statuses have arrived, or the period is over."""
         if self._statuses is None and self._waited >= _PERIOD_S:
             if self._has_advanced:
-                for loser in self._feeds[1:]:
+                for loser in [feed for feed in self._feeds[1:] if not feed.is_opening()]:
                     loser.close()
-                del self._feeds[1:]
+                    self._feeds.remove(loser)
             self._has_advanced, self._next_race = False, max(self._next_race - 1, 0)
             self._statuses = asyncio.ensure_future(self._survey())
         tasks: list[asyncio.Future[Any]] = [feed.reading() for feed in self._feeds]
@@ -282,10 +286,15 @@ class Feeds:
         for address in up & failures.keys():
             if isinstance(why := failures[address], NoAnswer) and why.code in _PASSING:
                 del failures[address]
+
+        def silence(address: str) -> NoAnswer:
+            return NoAnswer(str(statuses.get(address, f"{address}: it does not answer")), grpc.StatusCode.DEADLINE_EXCEEDED)
+
         for feed in list(self._feeds):
             if feed.gateway.address in up:
                 self.served = time.monotonic() if feed.stream.has_begun else self.served
-            elif not feed.stream.has_begun and (up or failures) and self._stalled_s >= _PERIOD_S:
-                silence = NoAnswer(str(statuses.get(feed.gateway.address, f"{feed.gateway.address}: it does not answer")))
-                silence.code = grpc.StatusCode.DEADLINE_EXCEEDED
-                self._fail(feed, silence, failures)
+            elif not feed.stream.has_begun and (up or failures or not feed.is_opening()) and self._stalled_s >= _PERIOD_S:
+                self._fail(feed, silence(feed.gateway.address), failures)
+        if not up and not self._feeds:
+            # Trying the other silent ones in turn would only delay the error.
+            failures.update({address: silence(address) for address in statuses.keys() - failures.keys()})

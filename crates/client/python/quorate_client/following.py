@@ -46,7 +46,7 @@ class Follower:
 
     def __init__(self, client: Reading, urls: list[str], opens: Callable[[str], Gateway], is_forced: bool) -> None:
         # A client that nobody closes must not be kept alive, and ask for ever.
-        self._client, self._opens = weakref.ref(client), opens
+        self._client, self._opens, self._patience = weakref.ref(client), opens, client._patience
         self._open = dict(zip(map(as_url, urls), client.gateways, strict=True))
         # Gateways that have left. Calls may still use them.
         self._left = weakref.WeakValueDictionary[int, Gateway]()
@@ -112,6 +112,7 @@ class Follower:
     def _gateway(self, url: str) -> Gateway:
         if url not in self._open:
             self._open[url] = self._opens(url)
+            self._open[url].patience = self._patience
         return self._open[url]
 
     async def _follow(self, url: str) -> None:
@@ -132,7 +133,9 @@ class Follower:
             return False
         gateway = self._gateway(url)
         if self._addresses.is_stranger(url):
-            status = await gateway.call("GetStatus", message("GetStatusRequest")(), _CALL_LIMIT_S)
+            # A read that lacks signers fails once all addresses have been tried.
+            limit = min(max(client.timeout, _CALL_LIMIT_S), _VISIT_LIMIT_S) if client._is_short() else _CALL_LIMIT_S
+            status = await gateway.call("GetStatus", message("GetStatusRequest")(), limit)
             if status.ledger_id != client.trust.ledger:
                 return False
         hint = await gateway.call("GetMembers", message("GetMembersRequest")(), _CALL_LIMIT_S)

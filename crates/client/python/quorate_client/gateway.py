@@ -15,10 +15,11 @@ from .access import PUBLIC_METHODS, Access, is_personal
 from .causes import Cause, cause_of, printable
 from .connections import Connection, Connections
 from .errors import QuorateError, SignerError
+from .patience import Patience
 from .trust import ProofError
 from .wire import SERVICE, message
 
-# How long one gateway may take to answer, or to begin an answer that can be large.
+# How long one gateway may take to answer, or to begin an answer that can be large, if enough others answer.
 REQUEST_TIMEOUT_S = 2.0
 # How long a gateway is avoided after a failure. The time doubles with each failure.
 MIN_AVOIDANCE_S, MAX_AVOIDANCE_S = 0.05, 8.0
@@ -110,7 +111,7 @@ async def _download(connection: Connection, call: Any, timeout: float, begun: as
 class Gateway:
     address: str
     # Opens a connection. Call this function on the event loop that will use the connection.
-    connect: Callable[[], grpc.aio.Channel]
+    connect: Callable[..., grpc.aio.Channel]
     access: Access | None = None
     invalid_answers: int = 0
     avoid_until: float = 0.0
@@ -125,11 +126,23 @@ class Gateway:
     last_resort_from: float = 0.0
     # The `time.monotonic` of the gateway's last false answer, and what was wrong with it.
     last_lie: tuple[float, str] = field(default=(0.0, ""), init=False)
+    # Without it, no call waits beyond its own timeout.
+    patience: Patience | None = field(default=None, kw_only=True)
     _avoidance: float = MIN_AVOIDANCE_S
     _connections: Connections = field(init=False)
 
     def __post_init__(self) -> None:
-        self._connections = Connections(self.connect, self.find_mistake, lambda: setattr(self, "silent", True))
+        self._connections = Connections(self.address, self.connect, self.find_mistake, lambda: setattr(self, "silent", True))
+
+    @property
+    def is_answering(self) -> bool:
+        """Whether the gateway has a connection that works, and has not lied."""
+        return self._connections.is_answering and not self.invalid_answers
+
+    @property
+    def stall(self) -> str | None:
+        """Which step of opening a connection has not finished, if the client is waiting for one."""
+        return self._connections.stall
 
     @property
     def mistake(self) -> str | None:
@@ -181,6 +194,19 @@ class Gateway:
         return True
 
     async def call(self, method: str, request: Any, timeout: float) -> Any:
+        """Returns the unverified answer. While too few gateways answer, a call that exceeds `timeout` is repeated."""
+        extensions = iter(()) if self.patience is None else self.patience.extensions(time.monotonic(), timeout)
+        while True:
+            begun = time.monotonic()
+            try:
+                return await self._call_with_token(method, request, timeout)
+            except NoAnswer as error:
+                # A gateway could send the same status at once.
+                is_late = error.code is grpc.StatusCode.DEADLINE_EXCEEDED and time.monotonic() > begun + timeout / 2
+                if not is_late or self.mistake or not (timeout := next(extensions, 0)):
+                    raise
+
+    async def _call_with_token(self, method: str, request: Any, timeout: float) -> Any:
         had_token = self.access is not None and (self.access.is_needed or is_personal(method, request))
         try:
             return await self._call(method, request, timeout)
@@ -269,7 +295,7 @@ class Gateway:
         """Records a failed call, and returns its error."""
         self.silent, kind = code in _SILENCE, NoAnswer
         if code is grpc.StatusCode.DEADLINE_EXCEEDED:
-            why = self.mistake or why
+            why = self.mistake or self.stall or why
         elif not connection.has_failed(code, why):
             connection.hear()
         else:

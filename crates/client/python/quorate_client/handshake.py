@@ -10,9 +10,8 @@ import ssl
 from urllib.parse import urlsplit
 
 from .certificates import TlsFiles, out_of_date
+from .opening import open_tcp
 
-# After this time, the handshake has shown nothing.
-_LIMIT_S = 2.0
 # What an HTTP/2 client sends first. The server answers it with its settings.
 _PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0"
 # OpenSSL's codes for certificates that gRPC refuses too. With any other code, gRPC may be more lenient.
@@ -25,7 +24,7 @@ _REFUSALS = ("CERTIFICATE", "UNKNOWN_CA", "DECRYPT_ERROR", "ACCESS_DENIED")
 async def mistake(address: str, files: TlsFiles, grpc_error: str) -> str | None:
     """Says why TLS keeps the client from `address`, and what to do. `None` if nothing shows that it does.
 
-    `grpc_error` is why gRPC's last attempt failed, or empty before its first.
+    `grpc_error` is why gRPC's last attempt failed, or empty before its first. The caller must limit the time.
     """
     host = address.removeprefix("https://")
     if host == address:
@@ -55,15 +54,14 @@ async def _plain_mistake(host: str) -> str | None:
 
 
 async def _shake_hands(host: str, context: ssl.SSLContext) -> None:
-    parts = urlsplit(f"//{host}")
-    async with asyncio.timeout(_LIMIT_S):
-        reader, writer = await asyncio.open_connection(parts.hostname, parts.port or 443, ssl=context)
-        try:
-            # In TLS 1.3, the client's handshake ends before the server has judged its certificate.
-            writer.write(_PREFACE)
-            await reader.read(1)
-        finally:
-            writer.transport.abort()
+    name = urlsplit(f"//{host}").hostname
+    reader, writer = await asyncio.open_connection(sock=await open_tcp(host), ssl=context, server_hostname=name)
+    try:
+        # In TLS 1.3, the client's handshake ends before the server has judged its certificate.
+        writer.write(_PREFACE)
+        await reader.read(1)
+    finally:
+        writer.transport.abort()
 
 
 def _explain(error: ssl.SSLError, host: str, files: TlsFiles, grpc_error: str) -> str | None:

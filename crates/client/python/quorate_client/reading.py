@@ -24,7 +24,7 @@ from .clocks import CLOCK_LIMIT_S, CLOCK_TOLERANCE_S, is_enough, reported_ledger
 from .current import ReadBatcher
 from .errors import UNKNOWN, WRONG_CLOCK, WRONG_LEDGER, ClientError, InputError, TooOldError
 from .expiry import Expiry
-from .failures import BadAnswerError, BehindError, lockout, mistakes, summary
+from .failures import BadAnswerError, BehindError, lockout, mistakes, stalls, summary
 from .feeds import others_with
 from .following import Follower
 from .gateway import REQUEST_TIMEOUT_S, Gateway, NoAnswer
@@ -32,6 +32,7 @@ from .helptext import HidesInternals
 from .layout import LayoutError
 from .lists import read_expiring
 from .names import KEYS_AT_ONCE, name_leaves, names_in
+from .patience import Patience
 from .racing import first_valid
 from .snapshots import Items, Listing
 from .state import REGISTRY_LEAF, ProvenState, kv_key, session_key
@@ -105,6 +106,7 @@ class Reading(metaclass=HidesInternals):
         self._streams: WeakSet[Blocks] = WeakSet()
         self._subscriptions: WeakSet[Subscription] = WeakSet()
         self._follower: Follower | None = None
+        self._patience = Patience(self)
 
     def _follow(self) -> None:
         """Follows the members again after `disconnect`."""
@@ -211,11 +213,12 @@ class Reading(metaclass=HidesInternals):
     async def _greet(self) -> dict[str, Any]:
         """Like `status`, but leaves out gateways that take much longer than the others."""
         asked = {asyncio.ensure_future(self._status_of(gateway)): gateway for gateway in self.gateways}
-        begun, rest, left = time.monotonic(), None, set(asked)
+        begun, rest, latest, left = time.monotonic(), None, None, set(asked)
         found: dict[str, Any] = {}
         try:
             while left:
-                pause = None if rest is None else max(rest - time.monotonic(), 0)
+                end = min(filter(None, (rest, latest)), default=None)
+                pause = None if end is None else max(end - time.monotonic(), 0)
                 done, left = await asyncio.wait(left, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     break
@@ -225,6 +228,9 @@ class Reading(metaclass=HidesInternals):
                 members = self._trust.members
                 if rest is None and is_enough(clocks, len(asked), members.faults, members.quorum, time.time()):
                     rest = time.monotonic() + straggler_wait(time.monotonic() - begun)
+                # One gateway will do, if it confirms the local clock and the others have had their time.
+                if latest is None and any(abs(clock - time.time()) <= CLOCK_TOLERANCE_S for clock in clocks):
+                    latest = max(begun + REQUEST_TIMEOUT_S, time.monotonic() + straggler_wait(time.monotonic() - begun))
         finally:
             # Let the remaining requests finish in the background, so that the client still learns
             # which of the slow gateways are down.
@@ -433,8 +439,7 @@ class Reading(metaclass=HidesInternals):
             return await self._proven_header(height) if height else None
 
         with contextlib.suppress(ClientError, ProofError, TimeoutError):
-            async with asyncio.timeout(min(_QUORUM_WAIT_S, self.timeout / 2)):
-                return await self._at_read_index(read)
+            return await self._patience.briefly(lambda: self._at_read_index(read), _QUORUM_WAIT_S, self.timeout / 2)
         return None
 
     @contextlib.asynccontextmanager
@@ -451,6 +456,7 @@ class Reading(metaclass=HidesInternals):
                 raise BadAnswerError(f"{too_few}: {'; '.join(lies)}") from None
             silent = ", ".join(gateway.address for gateway in self._signers() if gateway.silent)
             why = mistakes(self.gateways) or (silent and f"no answer from {silent}")
+            why = "; ".join(filter(None, [why, stalls(self._signers())]))
             if why and len(self._signers()) < len(self._trust.members.members):
                 why += "; the ledger has more members than this client has endpoints, so add the others"
             raise ClientError(f"{too_few}: {why}" if why else too_few)._coded(TooOldError.code) from None
@@ -534,7 +540,7 @@ class Reading(metaclass=HidesInternals):
         nonce, epoch, begun = secrets.token_bytes(32), self._trust.epoch, time.monotonic()
         members, signers = self._trust.members, self._signers()
         marks, everyone = dict[int, int](), set(range(len(members.members)))
-        relay_at, rest = begun + _RELAY_DELAY_S, None
+        relay_at, rest, has_failed = begun + _RELAY_DELAY_S, None, False
         direct = {asyncio.ensure_future(self._mark(gateway, nonce)): gateway for gateway in signers}
         # The first f + 1 gateways that answer may relay, since one of them is correct.
         relays, places = list[Gateway](), 0 if members.is_pair else members.faults + 1
@@ -555,12 +561,14 @@ class Reading(metaclass=HidesInternals):
                     asked |= left
                 if not left:
                     break
-                pause = relay_at - now if relays else rest
+                # Silent gateways must not keep the client from asking again those that have failed.
+                pause = relay_at - now if relays else rest or (REQUEST_TIMEOUT_S if has_failed else None)
                 done, left = await asyncio.wait(left, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
                 if not done and not relays:
                     break
                 for task in done:
-                    if (mark := task.result()) is not None:
+                    has_failed |= (mark := task.result()) is None
+                    if mark is not None:
                         marks[mark[0]] = mark[1]
                         self._has_relay |= task not in direct
                         if task in direct and places:

@@ -23,6 +23,8 @@ class Relay:
         self.accepted = 0
         # If set, the connection that next carries a request of at least this size is dropped after it.
         self.drops_after: int | None = None
+        # For how long a new connection carries nothing, as if it were slow to open.
+        self.opens_in = 0.0
         # While cleared, the relay holds back all bytes, as a node that is too busy to answer.
         self._flows = asyncio.Event()
         self._flows.set()
@@ -135,6 +137,7 @@ class Relay:
                 task.add_done_callback(self._tasks.discard)
 
     async def _pump(self, source: socket.socket, sink: socket.socket, is_request: bool) -> None:
+        await asyncio.sleep(self.opens_in)
         with contextlib.suppress(OSError):
             while data := await self._loop.sock_recv(source, 8_192):
                 await self._flows.wait()

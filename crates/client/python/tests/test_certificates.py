@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import subprocess
@@ -17,6 +18,7 @@ from relay import Relay
 
 from quorate_client import BlocksError, Client, ClientError, Genesis, LeaseLostError, LeaseRefusedError, Unknown
 from quorate_client.certificates import TlsFiles
+from quorate_client.endpoint import connect as channel_to
 
 _KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 _ISSUER = "[ca]\ndefault_ca=own\n[own]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes\ndefault_md=sha256\npolicy=any\n"
@@ -84,6 +86,23 @@ def test_a_mistake_is_named_with_its_remedy(net: Net, endpoint: str, files: dict
     with contextlib.closing(Relay(address(net, 1))) as local, pytest.raises(ClientError, match=why.format(host=HOST)):
         endpoint = endpoint.format(address(net, 0), address(net, 1), port=local.address.rpartition(":")[2])
         connect(net, [endpoint], **files)
+
+
+def test_a_mistake_is_named_on_a_connection_that_is_slow_to_open(net: Net) -> None:
+    with contextlib.closing(Relay(address(net, 1))) as slow, pytest.raises(ClientError, match="demands a client certificate"):
+        slow.opens_in = 2.2
+        connect(net, [f"https://{slow.address}"], tls_trust="old.pem", timeout=60)
+
+
+@pytest.mark.parametrize("name", ["127.0.0.1", "other.test"])
+def test_a_connection_to_known_addresses_checks_the_certificate_against_the_name(net: Net, name: str) -> None:
+    async def ask(port: str) -> str:
+        _, opens = channel_to(f"https://{name}:{port}", TlsFiles(net.directory / "old.pem", net.directory / "old-client.pem"))
+        async with opens(["::1", HOST]) as channel:
+            return await channel.unary_unary("/quorate.v1.Ledger/GetStatus")(b"", timeout=30).details()
+
+    why = asyncio.run(ask(address(net, 1).rpartition(":")[2]))
+    assert bool(why) == (name == "other.test"), why
 
 
 def test_a_read_names_the_gateways_that_tls_keeps_away_and_stderr_stays_empty(net: Net) -> None:

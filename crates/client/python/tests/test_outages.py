@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import subprocess
 import time
-from collections.abc import AsyncIterator, Awaitable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any, get_args
 
@@ -174,6 +174,27 @@ def test_a_client_returns_after_two_minutes(net: Net) -> None:
         cases = [(setup, kind, is_idle) for setup in _SETUPS for kind in get_args(Outage) for is_idle in (False, True)]
         # Each outage ends at another point of the client's timers.
         await asyncio.gather(*(outage(net, setup, kind, 120 + at, is_idle) for at, (setup, kind, is_idle) in enumerate(cases)))
+
+    asyncio.run(run())
+
+
+def test_calls_wait_for_new_connections_that_are_slow_to_open(net: Net) -> None:
+    async def reopened(nodes: list[int], ending: str, call: Callable[[AsyncClient], Awaitable[object]]) -> None:
+        async with connected(net, nodes, timeout=60) as (client, relays):
+            for relay in relays:
+                relay.opens_in = 2.5
+                getattr(relay, ending)()
+            assert await call(client)
+
+    async def watch(client: AsyncClient) -> object:
+        height = (await client.put("slowly", "1")).committed().height
+        return await anext(client.watch("slowly", height))
+
+    calls = [AsyncClient._current_header, lambda client: client.get_proven("a"), watch]
+
+    async def run() -> None:
+        cases = [(nodes, ending) for nodes in ([3], [0, 1, 2, 3]) for ending in ("drop", "reset")]
+        await asyncio.gather(*(reopened(*case, call) for case in cases for call in calls))
 
     asyncio.run(run())
 

@@ -11,6 +11,7 @@ from typing import Any
 
 import grpc
 import pytest
+import relay as tcp
 from conftest import Net
 
 from quorate_client import AsyncClient, Client, ClientError, Genesis, Unknown
@@ -93,6 +94,26 @@ def test_a_stream_leaves_a_gateway_that_drips_blocks(net: Net, newest: int) -> N
         assert heights == list(range(1, newest + 1))
 
     through(net, [1.5], work)
+
+
+def test_a_stream_leaves_it_for_a_gateway_whose_connection_opens_slowly(net: Net, newest: int) -> None:
+    genesis = Genesis.read(net.directory / "genesis.toml")
+    first, *others = (member.api.removeprefix("http://") for member in genesis.members)
+
+    async def run(dripping: Relay, rivals: list[tcp.Relay]) -> None:
+        endpoints = [one.address for one in (dripping, *rivals)]
+        async with await AsyncClient.connect(genesis, endpoints=endpoints, timeout=50) as client:
+            await client.status()
+            for rival in rivals:
+                rival.opens_in = 2.5
+            async with asyncio.timeout(50):
+                async for block in client.blocks(1):
+                    if block.header.height == newest:
+                        return
+
+    with contextlib.ExitStack() as stack:
+        dripping = stack.enter_context(contextlib.closing(Relay(first, 1.5)))
+        asyncio.run(run(dripping, [stack.enter_context(contextlib.closing(tcp.Relay(one))) for one in others]))
 
 
 def test_an_endless_answer_holds_no_read(net: Net, newest: int) -> None:

@@ -96,7 +96,7 @@ def test_other_tasks_run_while_a_block_is_decoded(monkeypatch: pytest.MonkeyPatc
 class Gateway:
     """A fake gateway whose stream returns `answers` in order, raising any that is an exception."""
 
-    address, invalid_answers, access = "test", 0, None
+    address, invalid_answers, access, mistake = "test", 0, None, None
 
     def __init__(self, *answers: Any) -> None:
         self.answers = list(answers)
