@@ -154,7 +154,7 @@ export async function agree(core, what, atLeast, signal, access) {
     scope.end();
   }
   const late = [...asked].filter((one) => !failures.has(one));
-  const silences = late.map((one) => one.error("DEADLINE_EXCEEDED", "it has not answered yet"));
+  const silences = late.map((one) => one.silence("it has not answered yet"));
   throw noAgreement(core, agreement.members, [...failures.values(), ...silences]);
 }
 

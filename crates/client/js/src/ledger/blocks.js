@@ -57,7 +57,7 @@ export async function provenHeader(core, height, signal) {
 export async function newestBlock(core, signal) {
   try {
     const timeoutMs = Math.min(PATIENCE_MS, core.timeoutMs / 2);
-    const read = await core.within({ signal, timeoutMs }, (signal) => currentState(core, [REGISTRY_KEY], signal));
+    const read = await core.briefly(signal, timeoutMs, (signal) => currentState(core, [REGISTRY_KEY], signal));
     return { height: read?.state.header.height ?? 0n, isCurrent: true };
   } catch (error) {
     if (!(error instanceof ClientError || error instanceof ProofError)) throw error;

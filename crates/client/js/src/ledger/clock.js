@@ -56,7 +56,7 @@ export class Clock {
     const needed = Math.min(faults + 1, gateways.length);
     let isSettled = false;
     try {
-      const all = await this.#core.within({ timeoutMs: WAIT_MS }, (signal) => this.#statuses(needed, signal));
+      const all = await this.#core.briefly(undefined, WAIT_MS, (signal) => this.#statuses(needed, signal));
       const ours = all.filter((one) => equal(one.ledgerId, trust.ledger));
       if (ours.length === 0 && all.length >= needed) {
         const theirs = hex(all[0].ledgerId.subarray(0, 32));

@@ -115,6 +115,8 @@ async function fetchGenesis(parts, id, outer) {
     throw blame(parts, gateway, "GetGenesis", answer, cause);
   }
   const scope = new Scope(outer).limit(parts.timeoutMs, () => new TimeUp());
+  // Until one gateway has sent the genesis, all are needed.
+  for (const gateway of parts.gateways) gateway.known = { gateways: [], faults: 0, timeoutMs: parts.timeoutMs };
   try {
     return await firstValid({ gateways: parts.gateways, faults: parts.gateways.length }, ask, scope.signal);
   } catch (error) {

@@ -4,9 +4,11 @@ import { Handover } from "../format/header.js";
 import { withJson } from "../json-form.js";
 import { Scope, onProgress } from "../wire/waiting.js";
 import { Clock } from "./clock.js";
+import { summary } from "./failures.js";
 import { Gateway } from "./gateway.js";
 import { TimeUp, firstValid, honestFirst } from "./hedging.js";
 import { ReadIndex } from "./marks.js";
+import { hasTooFew, prolongation, stalls } from "./patience.js";
 
 /** @import { Header } from "../format/header.js" */
 /** @import { Trust } from "../proof/trust.js" */
@@ -35,6 +37,8 @@ import { ReadIndex } from "./marks.js";
  * @property {number} timeoutMs
  * @property {(found: FalseAnswer) => void} [onFalseAnswer]
  */
+
+const MAX_BRIEF_MS = 30_000;
 
 /** @param {unknown} ms @param {string} what */
 export function asDuration(ms, what) {
@@ -97,6 +101,7 @@ export class Core {
     this.signers = this.gateways;
     this.timeoutMs = parts.timeoutMs;
     this.onFalseAnswer = parts.onFalseAnswer;
+    for (const gateway of this.listed) gateway.known = this;
     this.access.now = () => this.clock.synchronized().then(() => this.clock.now(), Date.now);
   }
 
@@ -113,6 +118,7 @@ export class Core {
   /** @param {string} address */
   addGateway(address) {
     const gateway = addGateway({ transport: this.transport, access: this.access, gateways: this.listed }, address);
+    gateway.known = this;
     if (this.following) this.following.give(gateway);
     else this.gateways = this.signers = [...this.listed];
     return gateway;
@@ -142,20 +148,46 @@ export class Core {
    * @template T
    * @param {CallOptions} options
    * @param {(signal: AbortSignal) => Promise<T>} work
+   * @param {number} [stepMs] How long gateways may be silent, if the timeout is longer for the sake of a download.
    * @returns {Promise<T>}
    */
-  async within({ signal, timeoutMs = this.timeoutMs }, work) {
+  async within({ signal, timeoutMs = this.timeoutMs }, work, stepMs = timeoutMs) {
     asDuration(timeoutMs, "timeoutMs");
     if (signal !== undefined && !signal?.addEventListener) throw new InputError("signal must be an AbortSignal");
     const scope = new Scope(signal, this.closed);
-    const restart = () => scope.limit(timeoutMs, () => new TimeUp(`no answer within ${timeoutMs} ms`));
+    const restart = () => scope.limit(timeoutMs, () => this.#timeUp(timeoutMs));
     restart();
-    onProgress(scope.signal, restart, timeoutMs);
+    onProgress(scope.signal, restart, stepMs);
     try {
       return await work(scope.signal);
     } finally {
       scope.end();
     }
+  }
+
+  /**
+   * Like `within`, for work that a call can do without. It gets `ms`, and up to half of the client's timeout while
+   * the connections that it needs are opening.
+   * @template T
+   * @param {AbortSignal | undefined} signal
+   * @param {number} ms
+   * @param {(signal: AbortSignal) => Promise<T>} work
+   */
+  async briefly(signal, ms, work) {
+    const end = performance.now() + Math.min(this.timeoutMs / 2, MAX_BRIEF_MS);
+    const isNeeded = () => this.gateways.some((one) => one.isOpening) && hasTooFew(this);
+    const scope = new Scope(signal, this.closed);
+    scope.limit(ms, () => this.#timeUp(ms), prolongation(isNeeded, end));
+    try {
+      return await work(scope.signal);
+    } finally {
+      scope.end();
+    }
+  }
+
+  /** @param {number} ms */
+  #timeUp(ms) {
+    return new TimeUp([`no answer within ${ms} ms`, summary(stalls(this.gateways))].filter(Boolean).join(": "));
   }
 
   /**

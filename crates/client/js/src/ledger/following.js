@@ -89,8 +89,12 @@ export class Following {
   async #ask(url) {
     this.#asked.add(url);
     this.#running++;
-    const visit = this.#core.within({ timeoutMs: VISIT_MS }, (signal) => this.#visit(url, signal));
-    this.#addresses.hear(url, await visit.catch(() => false));
+    const core = this.#core;
+    const visit = () => core.within({ timeoutMs: VISIT_MS }, (signal) => this.#visit(url, signal)).catch(() => false);
+    let hasAnswered = await visit();
+    // A read that lacks signers fails once all addresses have been tried.
+    while (!hasAnswered && core.readIndex.isSearching && this.#open.get(url)?.isOpening) hasAnswered = await visit();
+    this.#addresses.hear(url, hasAnswered);
     this.#running--;
     this.#apply();
     this.look();
@@ -103,7 +107,9 @@ export class Following {
   async #visit(url, signal) {
     const [core, gateway] = [this.#core, this.#gateway(url)];
     if (this.#addresses.isStranger(url)) {
-      if (!equal((await gateway.call("GetStatus", {}, signal)).ledgerId, core.trust.ledger)) return false;
+      // In an idle client, only this call keeps a slow TCP handshake going.
+      const status = await gateway.call("GetStatus", {}, signal, gateway.isSilent ? { patienceMs: VISIT_MS } : {});
+      if (!equal(status.ledgerId, core.trust.ledger)) return false;
       if (!core.listed.includes(gateway)) gateway.index = core.listed.push(gateway) - 1;
     }
     const hint = await gateway.call("GetMembers", {}, signal);
@@ -123,6 +129,7 @@ export class Following {
     const { listed, transport, access } = this.#core;
     const known = this.#open.get(url) ?? listed.find((one) => one.address === url);
     const gateway = known ?? new Gateway(-1, transport.open(url), access, transport.maxWaitMs ?? Infinity);
+    gateway.known = this.#core;
     this.#open.set(url, gateway);
     return gateway;
   }

@@ -4,17 +4,19 @@ import { quoted } from "../format/bytes.js";
 import { METHODS } from "../wire/fields.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { decodeMessage, encodeMessage } from "../wire/protobuf.js";
-import { Scope } from "../wire/waiting.js";
+import { Scope, stepLimitMs } from "../wire/waiting.js";
+import { hasTooFew, prolongation } from "./patience.js";
 
 /** @import { Channel } from "../wire/grpc.js" */
 /** @import { Messages } from "../wire/messages.js" */
 /** @import { Draft } from "../wire/protobuf.js" */
 /** @import { Access } from "./access.js" */
+/** @import { Known } from "./patience.js" */
 /** @typedef {keyof typeof METHODS} Method */
 /** @template {Method} M @typedef {Draft<Messages[(typeof METHODS)[M][0]]>} Request */
 /** @template {Method} M @typedef {Messages[(typeof METHODS)[M][1]]} Answer */
 
-/** How long a gateway may send nothing, beyond the time for which the request asks it to wait. */
+/** How long a gateway may send nothing, beyond the time for which the request asks it to wait, if enough others answer. */
 export const PATIENCE_MS = 2_000;
 // How long writes avoid a gateway after a failure. The time doubles with each failure.
 const [MIN_AVOIDANCE_MS, MAX_AVOIDANCE_MS] = [50, 8_000];
@@ -30,6 +32,9 @@ export class Gateway {
   /** From which `performance.now()` writes use the gateway again, and from which they do if they have no other. */
   avoidUntil = 0;
   lastResortFrom = 0;
+  /** @type {Known | undefined} The client's gateways and timeout. Without them, no call waits beyond its patience. */
+  known;
+  #hasAnswered = false;
   #avoidanceMs = MIN_AVOIDANCE_MS;
   #channel;
   #access;
@@ -42,6 +47,15 @@ export class Gateway {
     this.#channel = channel;
     this.#access = access;
     this.#maxWaitMs = maxWaitMs;
+  }
+
+  /** Whether it has answered its last call, and has not lied. */
+  get isAnswering() {
+    return this.#hasAnswered && !this.isSilent && !this.isOpening && this.falseAnswers === 0;
+  }
+
+  get isOpening() {
+    return this.#channel.openingStep?.() !== undefined;
   }
 
   avoid(isBusy = false) {
@@ -96,6 +110,12 @@ export class Gateway {
   async *stream(method, request, signal, patienceMs = Infinity, access = this.#access) {
     if (!Object.hasOwn(METHODS, method)) throw new InputError(`there is no method ${quoted(method)}`);
     const message = encodeMessage(METHODS[method][0], /** @type {any} */ (request));
+    const { known } = this;
+    const end = performance.now() + (stepLimitMs(signal) < Infinity ? stepLimitMs(signal) : (known?.timeoutMs ?? 0));
+    const isNeeded = () => {
+      this.isSilent = true;
+      return known !== undefined && hasTooFew(known);
+    };
     for (let mayRepeat = true; ; mayRepeat = false) {
       const headers = await access.headers(method, signal).catch((error) => {
         // Once a signer has worked, its failure is an outage, which streams and locks must outlast.
@@ -104,12 +124,12 @@ export class Gateway {
           : error;
       });
       const scope = new Scope(signal);
-      const onProgress = () =>
-        void scope.limit(patienceMs, () => new NoAnswerError("DEADLINE_EXCEEDED", "it is silent"));
+      const onProgress = () => void scope.limit(patienceMs, () => this.silence(), prolongation(isNeeded, end));
       try {
         scope.signal.throwIfAborted();
         for await (const bytes of this.#channel.call({ method, message, headers, signal: scope.signal, onProgress })) {
           this.isSilent = mayRepeat = false;
+          this.#hasAnswered = true;
           yield /** @type {Answer<M>} */ (decodeMessage(METHODS[method][1], bytes));
         }
         return;
@@ -135,11 +155,18 @@ export class Gateway {
     return this.#named(new NoAnswerError(status, why));
   }
 
+  /** The error for a call that got no answer in time. It names the step if the connection has not opened. */
+  silence(why = "it is silent") {
+    const step = this.#channel.openingStep?.();
+    return this.error("DEADLINE_EXCEEDED", step ? `${step} did not finish` : why);
+  }
+
   /** @param {unknown} error */
   #failure(error) {
     if (error instanceof LayoutError) return this.error("INTERNAL", `its answer cannot be read: ${error.message}`);
     if (!(error instanceof NoAnswerError)) throw error;
     this.isSilent = error.isSilence;
+    this.#hasAnswered ||= !error.isSilence;
     return this.#named(error);
   }
 

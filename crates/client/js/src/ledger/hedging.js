@@ -96,7 +96,7 @@ export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_
   } finally {
     scope.end();
   }
-  for (const late of asked) failures.push(late.error("DEADLINE_EXCEEDED", "its answer did not arrive in time"));
+  for (const late of asked) failures.push(late.silence("its answer did not arrive in time"));
   return { failures };
 }
 

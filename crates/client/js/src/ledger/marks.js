@@ -3,8 +3,10 @@ import { ClientError, ProofError } from "../errors.js";
 import { randomBytes } from "../format/bytes.js";
 import { Inbox, Scope, Turns, sleep } from "../wire/waiting.js";
 import { isFailure, summary } from "./failures.js";
+import { PATIENCE_MS } from "./gateway.js";
 import { TimeUp, stragglerWaitMs } from "./hedging.js";
 import { saysStandby } from "./pair.js";
+import { stalls } from "./patience.js";
 
 /** @import { Mark } from "../wire/messages.js" */
 /** @import { Core } from "./core.js" */
@@ -27,6 +29,7 @@ export class ReadIndex {
   waitsForAll = false;
   /** Whether a gateway has ever relayed a valid mark. Those of releases up to 0.3.0 cannot. */
   #hasRelay = false;
+  #isAsking = false;
   #turns = new Turns(1);
   #begun = 0;
   #ended = 0;
@@ -47,6 +50,11 @@ export class ReadIndex {
     return this.#core.signers.length >= this.#core.trust.members.quorum;
   }
 
+  /** Whether a read is waiting for the client to find more gateways. */
+  get isSearching() {
+    return this.#isAsking && !this.hasEnoughGateways && !this.#hasRelay;
+  }
+
   /**
    * The read index from a round that begins after this call.
    * @param {AbortSignal} signal
@@ -58,15 +66,18 @@ export class ReadIndex {
       try {
         if (this.#ended < wanted) {
           this.#begun++;
+          this.#isAsking = true;
           this.#height = await this.#rounds(signal);
           this.#ended = this.#begun;
         }
         return this.#height;
       } finally {
+        this.#isAsking = false;
         this.#turns.leave();
       }
     } catch (error) {
-      throw error instanceof TimeUp ? this.#tooFew(summary([...this.#failures.values()]) || error.message) : error;
+      if (!(error instanceof TimeUp)) throw error;
+      throw this.#tooFew(summary([...this.#failures.values(), ...stalls(this.#core.signers)]) || error.message);
     }
   }
 
@@ -161,6 +172,8 @@ export class ReadIndex {
         if (mark !== undefined) taken++;
         else if (!isPause) break;
         if (mark) marks.set(mark.member, mark.executed);
+        // Silent gateways must not keep the client from asking again one that has failed.
+        else if (mark === null) end = Math.min(end, performance.now() + PATIENCE_MS);
       }
     } finally {
       scope.limit(GRACE_MS, () => new TimeUp());
@@ -192,7 +205,7 @@ export class ReadIndex {
       for (const other of core.gateways) other.isPrimary = other === gateway && core.trust.members.isPair;
       return found;
     } catch (error) {
-      const silence = gateway.error("DEADLINE_EXCEEDED", "it is silent");
+      const silence = gateway.silence();
       this.#failures.set(gateway, signal.aborted && !isFailure(error) ? silence : /** @type {Error} */ (error));
       return null;
     }

@@ -1,5 +1,6 @@
 // The transport for Node.js: gRPC over `node:http2`, with one connection for each gateway.
 import { connect, constants } from "node:http2";
+import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
 import { InputError } from "../errors.js";
 import { warnOfIgnored } from "../format/ignored.js";
@@ -7,8 +8,10 @@ import { checkOptions } from "../format/options.js";
 import { parseAddress } from "../wire/address.js";
 import { NoAnswerError, SERVICE, checkStatus, frame, frames, httpError } from "../wire/grpc.js";
 import { onAbort } from "../wire/waiting.js";
+import { lookupUntil } from "./lookup.js";
 
-/** @import { Call, Channel, Transport } from "../wire/grpc.js" */
+/** @import { SecureContext } from "node:tls" */
+/** @import { Call, Transport } from "../wire/grpc.js" */
 /**
  * How to reach https gateways. All files are PEM, and are given by their contents.
  * @typedef {object} Tls
@@ -20,6 +23,11 @@ import { onAbort } from "../wire/waiting.js";
 // While calls are open, a connection gets a ping after one tick without any byte, and counts as dead after a few more.
 // Counting ticks, and not time, keeps a blocked event loop from condemning a healthy connection.
 const [TICK_MS, DEAD_TICKS] = [750, 4];
+const [LOOKUP, TCP] = ["the name lookup (DNS)", "the TCP handshake"];
+// How long the rivals of an opening connection may take, in turn. Few are long, so a dead gateway ties up few sockets.
+const RIVAL_LIMITS_MS = [30_000, 6_000, 6_000, 6_000];
+// The longest time for which a TCP handshake outlasts the last call. It bridges the pauses between retries.
+const MAX_LINGER_MS = 500;
 const [STREAM_WINDOW, CONNECTION_WINDOW] = [2 ** 20, 2 ** 23];
 // In megabytes. It must hold the requests of all transactions in flight.
 const MAX_SESSION_MEMORY = 2_048;
@@ -42,7 +50,19 @@ export function grpc(options = {}) {
   const { tls = {} } = options;
   const context = () => secureContext(typeof tls === "function" ? tls() : tls);
   const fixed = context();
-  return { open: (address) => channel(parseAddress(address), typeof tls === "function" ? context : () => fixed) };
+  const [current, activity] = [typeof tls === "function" ? context : () => fixed, new Activity()];
+  return {
+    open(given) {
+      const link = new Link(parseAddress(given), current, activity);
+      // Programs wrap a channel by copying its properties.
+      return {
+        address: link.address,
+        call: (call) => link.call(call),
+        openingStep: () => link.openingStep(),
+        close: () => link.close(),
+      };
+    },
+  };
 }
 
 /** @param {Tls} tls */
@@ -63,20 +83,104 @@ function secureContext(tls) {
   }
 }
 
-/** @param {string} address @param {() => import("node:tls").SecureContext | undefined} context @returns {Channel} */
-function channel(address, context) {
-  if (new URL(address).pathname !== "/")
-    throw new InputError(`the endpoint ${address} has a path, which needs grpcWeb`);
+/**
+ * The way to one gateway. A connection that is slow to open outlives the calls that give up on it. Since it may never
+ * open, it gets rivals, and the first that opens takes its place.
+ */
+class Link {
   /** @type {Connection | undefined} */
-  let connection;
-  return {
-    address,
-    call(call) {
-      if (!connection?.isUsable) connection = new Connection(address, context());
-      return connection.call(call);
-    },
-    close: () => connection?.close(),
-  };
+  #connection;
+  /** @type {Set<Connection>} */
+  #rivals = new Set();
+  #rivalCount = 0;
+  #context;
+  #activity;
+
+  /** @param {string} address @param {() => SecureContext | undefined} context @param {Activity} activity */
+  constructor(address, context, activity) {
+    if (new URL(address).pathname !== "/")
+      throw new InputError(`the endpoint ${address} has a path, which needs grpcWeb`);
+    this.address = address;
+    this.#context = context;
+    this.#activity = activity;
+  }
+
+  /** @param {Call} call */
+  async *call(call) {
+    this.#activity.begin();
+    try {
+      for (;;) {
+        const connection = this.#usable();
+        try {
+          return yield* connection.call(call);
+        } catch (error) {
+          if (call.signal.aborted) throw error;
+          if (connection.wasHasty && connection === this.#connection) this.#connection = this.#connect(true);
+          if (!connection.isReplaced && !connection.wasHasty) throw error;
+        }
+      }
+    } finally {
+      this.#activity.end();
+    }
+  }
+
+  openingStep() {
+    return this.#connection?.isUsable ? this.#connection.step : undefined;
+  }
+
+  close() {
+    for (const connection of [this.#connection, ...this.#rivals]) connection?.close();
+    this.#rivals.clear();
+  }
+
+  #usable() {
+    if (this.#connection?.isUsable) return this.#connection;
+    this.#connection = [...this.#rivals].find((one) => one.isUsable) ?? this.#connect(false);
+    this.#rivals.delete(this.#connection);
+    return this.#connection;
+  }
+
+  /** @param {boolean} isPatient */
+  #connect(isPatient) {
+    const hooks = { onOpen: () => this.#choose(connection), onStall: () => this.#addRival() };
+    /** @type {Connection} */
+    const connection = new Connection(this.address, this.#context(), this.#activity, { isPatient, ...hooks });
+    return connection;
+  }
+
+  #addRival() {
+    const limitMs = RIVAL_LIMITS_MS[this.#rivalCount++ % RIVAL_LIMITS_MS.length];
+    try {
+      const rival = this.#connect(limitMs === RIVAL_LIMITS_MS[0]);
+      this.#rivals.add(rival);
+      setTimeout(() => this.#rivals.delete(rival) && rival.close(), limitMs).unref();
+    } catch (error) {
+      // The program's function for `tls` has failed, which only a call can report.
+      this.#connection?.fail(error);
+    }
+  }
+
+  /** @param {Connection} opened */
+  #choose(opened) {
+    for (const other of [this.#connection, ...this.#rivals]) if (other !== opened) other?.replace();
+    this.#rivals.clear();
+    [this.#connection, this.#rivalCount] = [opened, 0];
+  }
+}
+
+/** Counts the open calls of a transport. Only they may keep the process alive. */
+class Activity {
+  calls = 0;
+  /** @type {Set<() => void>} Called whenever the last call ends. */
+  onIdle = new Set();
+
+  begin() {
+    this.calls++;
+  }
+
+  end() {
+    if (--this.calls === 0) for (const listener of this.onIdle) listener();
+  }
 }
 
 /**
@@ -87,7 +191,18 @@ function channel(address, context) {
 const afterRead = (ending) => void setImmediate(ending);
 
 class Connection {
+  /** @type {string | undefined} The step of opening that it is at. It is open once the server has sent its settings. */
+  step;
+  /** Whether another connection has opened first. */
+  isReplaced = false;
   #session;
+  #activity;
+  #isPatient;
+  #onStall;
+  #opening = new AbortController();
+  #begun = performance.now();
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #linger;
   #isClosed = false;
   #calls = 0;
   #quietTicks = 0;
@@ -101,17 +216,50 @@ class Connection {
   /** @type {unknown} */
   #error;
 
-  /** @param {string} address @param {import("node:tls").SecureContext | undefined} secureContext */
-  constructor(address, secureContext) {
+  /**
+   * @param {string} address @param {SecureContext | undefined} secureContext @param {Activity} activity
+   * @param {{ isPatient: boolean, onOpen: () => void, onStall: () => void }} options Unless `isPatient`, Node.js gives
+   *   each address of a name but the last only a fraction of a second.
+   */
+  constructor(address, secureContext, activity, { isPatient, onOpen, onStall }) {
     const settings = { enablePush: false, initialWindowSize: STREAM_WINDOW };
-    const session = connect(address, { secureContext, settings, maxSessionMemory: MAX_SESSION_MEMORY });
+    const patience = isPatient ? { autoSelectFamilyAttemptTimeout: RIVAL_LIMITS_MS[0] } : {};
+    const { signal } = this.#opening;
+    const options = {
+      secureContext,
+      settings,
+      maxSessionMemory: MAX_SESSION_MEMORY,
+      signal,
+      lookup: lookupUntil(signal),
+    };
+    const session = connect(address, { ...options, ...patience });
     session.on("error", (error) => (this.#error ??= error));
     session.on("connect", () => {
       this.#mayLackTls = address.startsWith("http:");
       if (!session.destroyed) session.setLocalWindowSize(CONNECTION_WINDOW);
     });
-    session.on("remoteSettings", () => ([this.#quietTicks, this.#mayLackTls] = [0, false]));
+    session.on("remoteSettings", () => {
+      [this.#quietTicks, this.#mayLackTls] = [0, false];
+      if (!this.step || !this.isUsable) return;
+      this.#enter(undefined);
+      onOpen();
+    });
+    session.on("close", () => activity.onIdle.delete(this.#letGo));
+    session.socket.once("lookup", () => this.#enter(TCP));
+    session.socket.once("connect", () =>
+      this.#enter(`the ${address.startsWith("https:") ? "TLS" : "HTTP/2"} handshake`),
+    );
     this.#session = session;
+    this.#activity = activity;
+    this.#isPatient = isPatient;
+    this.#onStall = onStall;
+    this.#enter(isIP(new URL(address).hostname.replace(/^\[|]$/g, "")) ? TCP : LOOKUP);
+  }
+
+  /** Whether it has failed after Node.js gave up early on one of the name's addresses. */
+  get wasHasty() {
+    const { errors = [] } = /** @type {{ errors?: { code: string }[] }} */ (Object(this.#error));
+    return !this.#isPatient && errors.some(({ code }) => code === "ETIMEDOUT");
   }
 
   get isUsable() {
@@ -121,7 +269,23 @@ class Connection {
   close() {
     this.#stopTicks();
     this.#isClosed = true;
-    afterRead(() => this.#session.destroy());
+    clearTimeout(this.#linger);
+    afterRead(() => {
+      // The session alone would let a handshake go on, and with it the process.
+      if (this.#session.connecting) this.#opening.abort();
+      this.#session.destroy();
+    });
+  }
+
+  replace() {
+    this.isReplaced = this.isUsable;
+    this.close();
+  }
+
+  /** @param {unknown} error */
+  fail(error) {
+    [this.#error, this.#mayLackTls] = [this.#error ?? error, false];
+    this.close();
   }
 
   /** @param {Call} call */
@@ -135,7 +299,7 @@ class Connection {
         afterRead(() => this.#session.close());
       }
       // A call that has timed out while a ping is overdue is worth repeating on a new connection.
-      if (call.signal.reason instanceof NoAnswerError && this.#quietTicks >= 2) this.#abandon();
+      if (call.signal.reason instanceof NoAnswerError && this.#quietTicks >= 2 && !this.step) this.#abandon();
       if (error instanceof NoAnswerError && ((this.isUsable && !this.#mayLackTls) || !error.isSilence)) throw error;
       const why = explain(this.#error ?? error) + (this.#mayLackTls ? "; if the gateway uses TLS, use https://" : "");
       throw Object.assign(new NoAnswerError("UNAVAILABLE", why), { isBroken: this.#hasAnswered });
@@ -199,18 +363,38 @@ class Connection {
   }
 
   #end() {
-    if (--this.#calls > 0) return;
-    // An attempt to connect would keep the process alive in spite of `unref`.
-    if (this.#session.connecting) this.close();
-    else this.#session.unref();
+    if (--this.#calls === 0) this.#session.unref();
   }
+
+  /** @param {string | undefined} step */
+  #enter(step) {
+    this.step = step;
+    clearTimeout(this.#linger);
+    if (this.#calls === 0) this.#session.unref();
+    if (step !== TCP || !this.isUsable) return void this.#activity.onIdle.delete(this.#letGo);
+    this.#activity.onIdle.add(this.#letGo);
+    if (this.#activity.calls === 0) this.#letGo();
+  }
+
+  // A TCP handshake keeps the process alive in spite of `unref`, so it must end soon after the last call.
+  #letGo = () => {
+    const lingerMs = Math.min((performance.now() - this.#begun) / 4, MAX_LINGER_MS);
+    clearTimeout(this.#linger);
+    this.#linger = setTimeout(() => this.#activity.calls > 0 || this.close(), lingerMs).unref();
+  };
 
   #tick() {
     const session = this.#session;
     // The ticks outlast calls that end early. Otherwise a series of short calls would never expose a dead connection.
     if (session.destroyed || (this.#calls === 0 && !this.#isOwed)) this.#stopTicks();
-    else if (++this.#quietTicks >= DEAD_TICKS) this.#abandon();
-    else if (!session.connecting) session.ping((error) => error || this.#hear());
+    else if (++this.#quietTicks >= DEAD_TICKS) return this.step ? this.#stall() : this.#abandon();
+    else if (!this.step) session.ping((error) => error || this.#hear());
+  }
+
+  #stall() {
+    this.#hear();
+    // A rival would only wait for the same lookup.
+    if (this.step !== LOOKUP) this.#onStall();
   }
 
   #hear() {
@@ -223,8 +407,7 @@ class Connection {
   }
 
   #abandon() {
-    [this.#error, this.#mayLackTls] = [this.#error ?? new Error("it is silent"), false];
-    this.close();
+    this.fail(new Error("it is silent"));
   }
 }
 

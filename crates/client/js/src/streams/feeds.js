@@ -261,11 +261,11 @@ export class Feeds {
     const isSilent = performance.now() > this.#served + this.#core.timeoutMs;
     if (!isSilent && this.#owedMs <= MAX_OWED_MS) return;
     const why = isSilent ? "it does not answer" : "it withholds the block";
-    for (const feed of this.#feeds) this.#fail(feed, feed.gateway.error("DEADLINE_EXCEEDED", why));
+    for (const feed of this.#feeds) this.#fail(feed, feed.gateway.silence(why));
     this.#owedMs = 0;
     // Trying the other silent ones in turn would only delay the error.
     for (const gateway of this.#core.gateways.filter((one) => !heights.has(one) && !this.#failures.has(one))) {
-      this.#failures.set(gateway, gateway.error("DEADLINE_EXCEEDED", "it does not answer"));
+      this.#failures.set(gateway, gateway.silence("it does not answer"));
     }
   }
 }

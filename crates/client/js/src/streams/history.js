@@ -189,5 +189,9 @@ function provenBlock(core, height, provenHash, signal) {
     await core.judge(gateway, "GetBlock", answer, () => checkHash(block, hash));
     return block;
   };
-  return core.within({ signal, timeoutMs: DOWNLOAD_LIMIT_MS }, (signal) => core.firstValid(ask, signal));
+  return core.within(
+    { signal, timeoutMs: DOWNLOAD_LIMIT_MS },
+    (signal) => core.firstValid(ask, signal),
+    core.timeoutMs,
+  );
 }

@@ -131,7 +131,7 @@ export class TopicHistory {
       });
     try {
       const options = { signal, timeoutMs: DOWNLOAD_LIMIT_MS };
-      const result = await core.within(options, (signal) => this.#pace.step(ask, signal));
+      const result = await core.within(options, (signal) => this.#pace.step(ask, signal), core.timeoutMs);
       if ("found" in result) return result.found;
       throw conclusion(result.failures, core.gateways.length, core.faults);
     } catch (cause) {

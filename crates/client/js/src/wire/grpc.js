@@ -15,6 +15,7 @@ import { readRefusal } from "./details.js";
  * @property {string} address The address in its normal form.
  * @property {(call: Call) => AsyncIterable<Uint8Array>} call Yields the messages of the answer. Throws `NoAnswerError`.
  * @property {() => void} close
+ * @property {() => string | undefined} [openingStep] While a connection is opening, the step that it is at.
  */
 /**
  * @typedef {object} Call

@@ -24,10 +24,12 @@ export class Scope {
    * Aborts with `reason()` after `ms`, unless this is called again before.
    * @param {number} ms
    * @param {() => unknown} reason
+   * @param {() => number} [moreMs] Asked whenever the time is up: how much longer to wait.
    */
-  limit(ms, reason) {
+  limit(ms, reason, moreMs = () => 0) {
     clearTimeout(this.#timer);
-    if (ms <= MAX_DELAY_MS && !this.signal.aborted) this.#timer = setTimeout(() => this.abort(reason()), ms);
+    const expire = (more = moreMs()) => (more > 0 ? this.limit(more, reason, moreMs) : this.abort(reason()));
+    if (ms <= MAX_DELAY_MS && !this.signal.aborted) this.#timer = setTimeout(() => expire(), ms);
     return this;
   }
 

@@ -57,7 +57,25 @@ export function grpcWeb(options = {}) {
     open(given) {
       const address = /^\/(?![/\\])/.test(given) ? given.replace(/\/+$/, "") : parseAddress(given);
       const own = new Turns(maxCallsEach);
-      return { address, call: (call) => inOwnTurn(address, own, call), close() {} };
+      // `fetch` does not tell how far a connection is, so it counts as opening until the first answer.
+      let [calls, hasAnswered] = [0, false];
+      return {
+        address,
+        async *call(call) {
+          let steps = 0;
+          calls++;
+          try {
+            yield* inOwnTurn(address, own, {
+              ...call,
+              onProgress: () => ((hasAnswered ||= ++steps > 1), call.onProgress()),
+            });
+          } finally {
+            calls--;
+          }
+        },
+        openingStep: () => (calls > 0 && !hasAnswered ? "the attempt to connect" : undefined),
+        close() {},
+      };
     },
   };
 }
