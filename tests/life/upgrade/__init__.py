@@ -1,0 +1,6 @@
+"""Upgrades a released ledger that has a proxy, an open trade, sealed values and a SQL follower, under load.
+
+`.ci/full upgrades` runs this. QUORATE_OLD names the released program, QUORATE_OLD_PYTHON and QUORATE_OLD_JS the
+folders of its clients, and QUORATE the new program. PATH must lead to etcdctl, and QUORATE_WASM_RUST to a Rust
+that builds contracts. `installation` has the servers, `load` the clients, and `story` the steps and checks.
+"""
