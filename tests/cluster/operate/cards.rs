@@ -28,7 +28,7 @@ fn a_check_finds_all_that_a_genesis_has_beside_the_cards() {
     let place = found();
     json(&place, &format!("genesis check genesis.toml {CARDS}"));
     let refusal = |genesis: &str, cards: &str| {
-        place.fail(&words(&format!("genesis check {genesis} {cards}")), 8)["why"].to_string()
+        place.fail(&words(&format!("genesis check {genesis} {cards}")), 1)["why"].to_string()
     };
     assert!(
         refusal("genesis.toml", "cards/a.toml cards/b.toml cards/c.toml")
