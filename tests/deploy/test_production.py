@@ -129,8 +129,7 @@ def test_one_organisation(network):
         for step in (ledger.variables, ledger.user, ledger.copy, ledger.start):
             step.check(member)
     acme.desk(f"rm -r {' '.join(MEMBERS)}")
-    until("all four vote", lambda: ledger.status.run(acme))
-    ledger.status.check(acme)
+    ledger.await_links(acme)
     rules.check(acme)
     assert "warning: the ledger follows version" not in ledger.status.run(acme)
     assert "committed" in ledger.write.run(acme)

@@ -31,8 +31,7 @@ class Consortium:
 
         for step in (self.user, self.copy, self.start):
             step.check(*self.members)
-        until("all four vote", lambda: self.status.run(*self.members))
-        self.status.check(*self.members)
+        self.await_links(*self.members)
 
         self.decide(self.rules.check(alice), alice, bob, carol)
         assert_shows(self.show.shown, self.show.outputs["carol"])
@@ -44,6 +43,10 @@ class Consortium:
         self.variables.check(organisation)
         self.keys.check(organisation)
         return organisation
+
+    def await_links(self, *people: Organisation) -> None:
+        until("all four have all links", lambda: self.status.run(*people).count("3/3") == 4)
+        self.status.check(*people)
 
     def exchange_cards(self, *people: Organisation) -> None:
         for one in people:
