@@ -105,11 +105,13 @@ def leave(consortium, eve):
         consortium.decide(take(command).check(alice), alice, bob, eve)
     until("dave's node has ended for good", lambda: "ActiveState=failed" in process(dave))
     assert "Q0302" in dave.server("journalctl -u quorate@$ORG -p warning")
-    with pytest.raises(Failed):
+    with pytest.raises(Failed, match="Q0402"):
         dave.desk("quorate kv get hello")
 
     take("rm cards/dave.toml").check(alice, bob, carol, eve)
+    # Only a start shows that a node can read all files that root has written.
     for one in (alice, bob, carol, eve):
+        one.server("systemctl restart quorate@$ORG")
         all_vote(one, 4)
         assert one.desk("quorate -q kv get hello").strip() == "world"
     # Now no block commits without the new member, the new keys and the new disk.
