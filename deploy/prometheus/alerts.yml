@@ -4,7 +4,7 @@
 # One Prometheus may scrape several ledgers. So a rule that compares replicas first takes the labels
 # `ledger` and `id` from quorate_ledger_info, and then groups by them.
 #
-# Nodes up to 0.3 do not count the members that vote, so their links stand in.
+# Nodes up to 0.3 do not count the members that vote, so links stand in until one node does.
 groups:
   - name: quorate
     rules:
@@ -19,7 +19,7 @@ groups:
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }} gives Prometheus no metrics: it is down, or its client API is out of reach"}
       - alert: NoQuorum
-        expr: max by (ledger, id) ((quorate_consensus_voting_members or on (job, instance) quorate_consensus_connected_members) * on (job, instance) group_left (ledger, id) quorate_ledger_info) < max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
+        expr: (max by (ledger, id) (quorate_consensus_voting_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) or max by (ledger, id) (quorate_consensus_connected_members * on (job, instance) group_left (ledger, id) quorate_ledger_info)) < max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
         for: 15s
         labels: {severity: page}
         annotations: {summary: "{{ $labels.ledger }}: too few members vote to commit; the best scraped replica counts {{ $value }}: see quorate why"}
@@ -43,7 +43,7 @@ groups:
         labels: {severity: page}
         annotations: {summary: "{{ $labels.ledger }}: blocks are executed, but no quorum certifies them: see quorate why"}
       - alert: NoFaultTolerated
-        expr: max by (ledger, id) ((quorate_consensus_voting_members or on (job, instance) quorate_consensus_connected_members) * on (job, instance) group_left (ledger, id) quorate_ledger_info) == max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info) and max by (ledger, id) (quorate_consensus_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) > max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
+        expr: (max by (ledger, id) (quorate_consensus_voting_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) or max by (ledger, id) (quorate_consensus_connected_members * on (job, instance) group_left (ledger, id) quorate_ledger_info)) == max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info) and max by (ledger, id) (quorate_consensus_members * on (job, instance) group_left (ledger, id) quorate_ledger_info) > max by (ledger, id) (quorate_consensus_quorum_size * on (job, instance) group_left (ledger, id) quorate_ledger_info)
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $labels.ledger }}: the ledger works, but stops if one more replica fails: see quorate status"}

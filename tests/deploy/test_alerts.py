@@ -131,6 +131,15 @@ def test_an_alert_fires_on_time_and_alone(alert):
     check(series(second, faulty, changes), {second - STEP: [], second: [alert]})
 
 
+@pytest.mark.parametrize(("old", "metric"), [(ONE, "voting"), (ALL, "connected")], ids=["one", "all"])
+def test_links_count_only_while_no_replica_counts_the_voters(old, metric):
+    def is_missing(one):
+        return "voting_members" in one["series"] and any(f'"{replica}"' in one["series"] for replica in old)
+
+    inputs = series(15, ALL, {f"consensus_{metric}_members": "2+0"})
+    check([one for one in inputs if not is_missing(one)], {15: ["NoQuorum"]})
+
+
 @pytest.mark.parametrize("case", HARMLESS)
 def test_no_alert_fires_for(case):
     check(series(360, *HARMLESS[case]), {360: []})

@@ -61,7 +61,7 @@ def test_the_proxy_serves_http(others):
     ports = values["proxy"]["ports"] = {"http": 7300} | others
     objects = render(yaml.safe_dump(values))
     _, proxy = objects["StatefulSet/trade-bob"]["template"]["spec"]["containers"]
-    assert set(proxy["args"]) == {"proxy", "--shared", *(f"--{name}=0.0.0.0:{port}" for name, port in ports.items())}
+    assert set(proxy["args"]) == {"proxy", "--shared", *(f"--{name}=[::]:{port}" for name, port in ports.items())}
     assert {port["name"]: port["containerPort"] for port in proxy["ports"]} == ports
     assert proxy["readinessProbe"]["httpGet"]["port"] in ports
     service = objects["Service/trade-proxy"]
@@ -94,7 +94,7 @@ def test_only_the_proxy_gets_its_secrets_and_its_probes_need_no_certificate(prox
 
     ports = {port["name"]: port["containerPort"] for port in proxy["ports"]}
     assert {ports[proxy[probe]["httpGet"]["port"]] for probe in ["livenessProbe", "readinessProbe"]} == {2381}
-    assert options["--metrics"] == "0.0.0.0:2381"
+    assert options["--metrics"] == "[::]:2381"
     assert {"port": 2381, "protocol": "TCP"} in objects["NetworkPolicy/trade"]["ingress"][0]["ports"]
 
 

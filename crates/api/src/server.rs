@@ -1,6 +1,8 @@
 //! The HTTP server behind every port of Quorate: a node's, the proxy's, the console's and a follower's. Each of them
 //! brings its own routes and limits, and chooses which hosts it answers to.
 
+mod unread;
+
 use axum::Router;
 use axum::serve::Listener;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -69,8 +71,10 @@ pub fn serve(stream: Box<dyn Stream>, routes: Router, limits: Limits, stop: Task
             .initial_connection_window_size(windows[1])
             .keep_alive_interval(ping[0])
             .keep_alive_timeout(ping[1]);
-        let mut serving =
-            pin!(builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes)));
+        let mut serving = pin!(
+            builder
+                .serve_connection(TokioIo::new(stream), TowerToHyperService::new(unread::ReadingOn(routes)))
+        );
         tokio::select! {
             served = serving.as_mut() => if let Err(error) = served {
                 tracing::debug!(%error, "a client's connection failed");

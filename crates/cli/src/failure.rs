@@ -391,11 +391,13 @@ impl From<NodeError> for Failure {
                 failure
                     .what(format!("{} does not exist", path.display()))
                     .why("a node needs this configuration file")
-                    .fix("create a node's directory with quorate setup keys, or name another file: --config FILE")
+                    .fix("name the node's directory with --dir DIR, or its file with --config FILE")
+                    .fix("for a new member, create both: quorate setup keys")
             }
             NodeError::Config(ConfigError::Io(path, cause)) if cause.kind() == std::io::ErrorKind::PermissionDenied => {
                 Self::io(path, cause)
             }
+            NodeError::Read(path, cause) => Self::io(path, cause),
             NodeError::Signer(cause) => {
                 failure.why("vote.pem refers to the key of an agent").only_fix(match cause.fault {
                     quorate_client::SignFault::TooLong { .. } => "raise `max-bytes` there, or use another signer",
@@ -409,7 +411,7 @@ impl From<NodeError> for Failure {
             NodeError::NotAMember { .. } => failure
                 .fix("if the operators have removed this member, its node has no further use")
                 .fix("for a node that is to join, create its data directory with: quorate node init --dir DIR --join")
-                .fix("otherwise, use the key files of a member, and the right genesis"),
+                .fix("otherwise, use the member's present keys, which a rotation replaces, and the right genesis"),
             _ => match error.socket() {
                 Some((protocol, address, cause)) => Self::listen(protocol, address, cause),
                 None => failure,

@@ -1,6 +1,6 @@
 //! Keeps a node's files usable for the user who runs the node, when root runs a command on them.
 //!
-//! That user owns the directory of the node's configuration, or else its data directory. What root creates there goes
+//! That user owns the node's transport key, or else its directory. What root's command creates or changes there goes
 //! to this *owner*, and `node check` judges the files with the owner's rights.
 
 use crate::escape::shell_word;
@@ -11,6 +11,7 @@ use nix::fcntl::{AtFlags, OFlag, openat};
 use nix::sys::stat::Mode;
 use nix::unistd::{AccessFlags, Gid, Uid, User, faccessat, getegid, geteuid, setegid, seteuid};
 use quorate_node::FileConfig;
+use quorate_storage::directory::{folders_set_aside, has_running_node};
 use quorate_types::ErrorCode;
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -40,23 +41,10 @@ impl Owner {
     /// `None` unless root runs this command on the node of another user.
     fn of(file: &Path, config: &FileConfig) -> Option<Self> {
         let owner = |path: &Path| path.metadata().ok().filter(|found| found.uid() != 0);
-        let found = owner(folder_of(file)).or_else(|| owner(&config.node.dir))?;
+        let found = [&config.node.keys.join("transport.pem"), folder_of(file), &config.node.dir]
+            .into_iter()
+            .find_map(owner)?;
         geteuid().is_root().then(|| Self { uid: found.uid(), gid: found.gid() })
-    }
-
-    /// Gives the entry `name` of the open `folder` to the owner, with the `depth` levels below it. The owner can
-    /// change these folders meanwhile, so this follows no link, and changes only files that it has open.
-    fn take(self, (folder, path): (&File, &Path), name: &OsStr, depth: usize) {
-        let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
-        let Ok(entry) = openat(folder, name, flags, Mode::empty()).map(File::from) else { return };
-        let Ok(found) = entry.metadata() else { return };
-        if found.is_dir() && depth > 0 {
-            let path = path.join(name);
-            names_in(&path).iter().for_each(|name| self.take((&entry, &path), name, depth - 1));
-        }
-        if found.uid() == 0 && (found.is_dir() || (found.is_file() && found.nlink() == 1)) {
-            let _ = fchown(&entry, Some(self.uid), Some(self.gid));
-        }
     }
 
     /// Opens `path` if it is the owner's. The configuration is the owner's too, and could name any folder.
@@ -74,27 +62,62 @@ fn names_in(folder: &Path) -> BTreeSet<OsString> {
     folder.read_dir().into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
 }
 
+/// Calls `each` with root's entry `name` of the open `folder`, and with root's entries on the `depth` levels below it.
+/// The owner can change these folders meanwhile, so this follows no link, and yields only open files.
+fn walk(
+    (folder, path): (&File, &Path),
+    name: &OsStr,
+    depth: usize,
+    each: &mut impl FnMut(&OsStr, &File, Stamp),
+) {
+    let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
+    let Ok(entry) = openat(folder, name, flags, Mode::empty()).map(File::from) else { return };
+    let Ok(found) = entry.metadata() else { return };
+    if found.is_dir() && depth > 0 {
+        let path = path.join(name);
+        names_in(&path).iter().for_each(|name| walk((&entry, &path), name, depth - 1, each));
+    }
+    if found.uid() == 0 && (found.is_dir() || (found.is_file() && found.nlink() == 1)) {
+        each(name, &entry, (found.ino(), found.ctime(), found.ctime_nsec()));
+    }
+}
+
+/// A file's inode, and the time of its last change.
+type Stamp = (u64, i64, i64);
+
 struct Visit {
     owner: Owner,
     data: PathBuf,
-    /// The other folders in which commands and nodes create files, with the names that were there before.
-    others: Vec<(PathBuf, BTreeSet<OsString>)>,
+    /// The other folders in which commands and nodes create files.
+    others: Vec<PathBuf>,
+    /// What root had there before this command.
+    before: BTreeSet<Stamp>,
 }
 
 impl Visit {
+    fn roots_files(&self, mut each: impl FnMut(&OsStr, &File, Stamp)) {
+        let (data, parent) = (&self.data, folder_of(&self.data));
+        let mut within = |path: &Path, names: BTreeSet<OsString>, depth| {
+            let Some(folder) = self.owner.open(path) else { return false };
+            names.iter().for_each(|name| walk((&folder, path), name, depth, &mut each));
+            true
+        };
+        self.others.iter().for_each(|path| _ = within(path, names_in(path), 0));
+        if !within(data, names_in(data), MAX_DEPTH) {
+            // The data directory is new, or the root of a new disk.
+            within(parent, data.file_name().map(OsStr::to_owned).into_iter().collect(), MAX_DEPTH + 1);
+        }
+    }
+
     fn hand_over(&self) {
-        let (owner, data) = (self.owner, &self.data);
-        for (path, before) in &self.others {
-            let Some(folder) = owner.open(path) else { continue };
-            names_in(path).difference(before).for_each(|name| owner.take((&folder, path), name, 1));
-        }
-        // All of the data directory is the node's: also what a killed command has left, and the root of a new disk.
-        if let Some((folder, name)) = owner.open(folder_of(data)).zip(data.file_name()) {
-            owner.take((&folder, folder_of(data)), name, 0);
-        }
-        if let Some(folder) = owner.open(data) {
-            names_in(data).iter().for_each(|name| owner.take((&folder, data), name, MAX_DEPTH));
-        }
+        let mut has_written = false;
+        self.roots_files(|_, _, stamp| has_written |= !self.before.contains(&stamp));
+        self.roots_files(|name, file, stamp| {
+            // A killed command may have left the lock, which nothing changes. No node needs an authority's key.
+            if (!self.before.contains(&stamp) || (has_written && name == "LOCK")) && name != "ca-key.pem" {
+                let _ = fchown(file, Some(self.owner.uid), Some(self.owner.gid));
+            }
+        });
     }
 }
 
@@ -103,8 +126,11 @@ pub(crate) fn visit(file: &Path, config: &FileConfig) {
     let Some(owner) = Owner::of(file, config) else { return };
     let (node, log) = (&config.node, config.api.access_log.as_deref());
     let folders = [Some(folder_of(file)), Some(&node.keys), node.record.as_deref(), log.map(folder_of)];
-    let others = folders.into_iter().flatten().map(|path| (path.to_owned(), names_in(path))).collect();
-    visited().push(Visit { owner, data: node.dir.clone(), others });
+    let others = folders.into_iter().flatten().map(Path::to_owned).collect();
+    let (visit, mut before) =
+        (Visit { owner, data: node.dir.clone(), others, before: BTreeSet::new() }, BTreeSet::new());
+    visit.roots_files(|_, _, stamp| _ = before.insert(stamp));
+    visited().push(Visit { before, ..visit });
 }
 
 /// Gives the owners what root has created so far.
@@ -123,11 +149,6 @@ pub(crate) fn leave(output: Output) {
             data.display()
         ));
     }
-}
-
-/// Lets a command that promises to change nothing leave all files as they are.
-pub(crate) fn change_nothing() {
-    visited().clear();
 }
 
 fn user_name(uid: Uid) -> String {
@@ -150,7 +171,9 @@ fn needs(file: &Path, config: &FileConfig) -> Vec<(PathBuf, AccessFlags)> {
     let mut needs = Vec::from_iter(read.map(|path| (path, AccessFlags::R_OK)));
     let mut written =
         Vec::from_iter(api.access_log.iter().chain([&node.dir]).map(|path| (path.clone(), MAX_DEPTH)));
-    let unused = quorate_storage::directory::folders_set_aside(&node.dir);
+    // A node that runs can use its data, whoever runs it.
+    written.retain(|_| !has_running_node(&node.dir));
+    let unused = folders_set_aside(&node.dir);
     while let Some((path, depth)) = written.pop() {
         let inside = names_in(&path).into_iter().filter(|name| depth > 0 && name != "lost+found");
         written.extend(
@@ -179,16 +202,23 @@ pub(crate) fn check(file: &Path, config: &FileConfig) -> Result {
         None => judge(),
     };
     let Some((path, access)) = refused else { return Ok(()) };
-    let verb = if access.contains(AccessFlags::W_OK) { "write" } else { "read" };
-    let holder = path.metadata().map(|found| user_name(Uid::from_raw(found.uid())));
+    let (verb, letter) = if access.contains(AccessFlags::W_OK) { ("write", "rwX") } else { ("read", "r") };
+    let path = &PathBuf::from_iter(path.components());
     let whole = if path.starts_with(&config.node.dir) { config.node.dir.join(".") } else { path.clone() };
-    Err(Failure::new(ErrorCode::Permissions)
-        .what(format!("the user {} may not {verb} {}", user_name(user), path.display()))
-        .why(holder.map_or_else(
-            |_| "a directory in its path is closed".to_owned(),
-            |holder| format!("it belongs to {holder}"),
-        ))
-        .only_fix(format!("as root, give it to the node's user: {}", chown(user, &whole))))
+    let (why, fix) = match path.metadata().map(|found| Uid::from_raw(found.uid())) {
+        Ok(holder) if holder == user => (
+            "its mode forbids that".to_owned(),
+            format!("chmod u+{letter} {}", shell_word(path.as_os_str().as_bytes())),
+        ),
+        Ok(holder) => {
+            (format!("it belongs to {}", user_name(holder)), format!("as root: {}", chown(user, &whole)))
+        }
+        Err(_) => {
+            ("a directory in its path is closed".to_owned(), format!("as root: {}", chown(user, &whole)))
+        }
+    };
+    let what = format!("the user {} may not {verb} {}", user_name(user), path.display());
+    Err(Failure::new(ErrorCode::Permissions).what(what).why(why).only_fix(fix))
 }
 
 /// Runs `work` with the rights of `owner`.

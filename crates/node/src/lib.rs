@@ -55,7 +55,7 @@ pub use pipeline::inherited::{OLD_ENTRIES_DAMAGED, OLD_ENTRIES_MISSING};
 pub use pipeline::pair::PRIMARY_CLOCK;
 pub use quorate_storage::directory::{StoreAt, is_sealed, store_at};
 pub use signals::stop_signal;
-pub use startup::epochs::gateways;
+pub use startup::epochs::{SLOW_LOOKUP, gateways};
 pub use startup::identity::{Keys, LocalMember, MEMBER_FILES, VOTE_FILES, load_member, make_next_keys};
 pub use startup::init::{init, init_from_backup, init_recovered, is_initialised};
 pub use startup::migration::{Downgrade, downgrade, downgrade_frames};

@@ -109,7 +109,7 @@ pub async fn run_with(
     });
     let mut stop = std::pin::pin!(async { drop(stop.await) });
     let listen = config.api.listen;
-    let listener = std::net::TcpListener::bind(listen).map_err(|error| NodeError::Listen(listen, error))?;
+    let listener = quorate_system::listen(listen).map_err(|error| NodeError::Listen(listen, error))?;
     let tls = RenewedTls::load(&config.api)?;
     let log = AccessLog::open(&config.api)?;
     let disk = Arc::new(DiskWatch::new(config.node.dir.clone(), &config.storage));

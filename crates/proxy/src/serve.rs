@@ -128,7 +128,7 @@ impl Listener {
     pub async fn bind(address: &Address) -> io::Result<Self> {
         match address {
             Address::Tcp(address) => {
-                let socket = TcpListener::bind(quorate_system::listenable(*address)).await?;
+                let socket = TcpListener::from_std(quorate_system::listen(*address)?)?;
                 Ok(Self {
                     address: Address::Tcp(socket.local_addr()?),
                     socket: Socket::Tcp(socket),

@@ -21,7 +21,7 @@ pub use os::{
 };
 pub use suspension::suspended;
 #[cfg(unix)]
-pub use unix::{cpu_time, host_name, is_journal, listenable, raise_file_limit};
+pub use unix::{cpu_time, host_name, is_journal, listen, listenable, raise_file_limit};
 
 /// Milliseconds since the Unix epoch, according to this machine's clock.
 pub fn wall_ms() -> u64 {

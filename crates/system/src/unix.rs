@@ -2,7 +2,8 @@
 
 use nix::sys::resource::{Resource, UsageWho, getrlimit, getrusage, setrlimit};
 use nix::sys::time::TimeValLike;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use socket2::{Domain, Socket, Type};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::AsFd;
 use std::time::Duration;
 
@@ -15,6 +16,23 @@ pub fn host_name() -> Option<String> {
 pub fn listenable(address: SocketAddr) -> SocketAddr {
     let is_missing = address.ip() == Ipv6Addr::UNSPECIFIED && UdpSocket::bind((address.ip(), 0)).is_err();
     if is_missing { (Ipv4Addr::UNSPECIFIED, address.port()).into() } else { address }
+}
+
+/// Listens on TCP, without blocking. A socket on `[::]` serves IPv4 too, whatever the system's default is.
+///
+/// # Errors
+/// If the system refuses the address.
+pub fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let address = listenable(address);
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    if address.is_ipv6() {
+        let _ = socket.set_only_v6(false);
+    }
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    socket.listen(1_024)?;
+    Ok(socket.into())
 }
 
 /// Whether `stream` leads to systemd's journal. The variable alone does not tell, since a process may inherit it.

@@ -16,8 +16,8 @@ fn json(place: &Place, line: &str) -> Value {
 /// Four members of one organisation, and their genesis.
 fn found() -> Place {
     let place = Place::new();
-    for name in ["a", "b", "c", "d"] {
-        json(&place, &format!("setup keys {name} --host {name}.example.com --organisation acme"));
+    for (name, number) in ["a --organisation acme", "b", "c", "d"].into_iter().zip(1..) {
+        json(&place, &format!("setup keys {name} --host 10.0.0.{number}"));
     }
     json(&place, &format!("genesis new --name trade {CARDS}"));
     place
@@ -27,6 +27,11 @@ fn found() -> Place {
 fn a_check_finds_all_that_a_genesis_has_beside_the_cards() {
     let place = found();
     json(&place, &format!("genesis check genesis.toml {CARDS}"));
+    assert_eq!(
+        read_to_string(place.path("genesis.toml")).unwrap().matches("acme").count(),
+        2,
+        "one operator and one client"
+    );
     let refusal = |genesis: &str, cards: &str| {
         place.fail(&words(&format!("genesis check {genesis} {cards}")), 1)["why"].to_string()
     };
@@ -43,9 +48,8 @@ fn a_check_finds_all_that_a_genesis_has_beside_the_cards() {
         assert!(refusal(&format!("{kind}.toml"), CARDS).contains(&format!("no card has the {kind} more")));
     }
     let genesis = read_to_string(place.path("genesis.toml")).unwrap();
-    write(place.path("moved.toml"), genesis.replace("https://b.example.com", "https://b.example.org"))
-        .unwrap();
-    assert!(refusal("moved.toml", CARDS).contains("b.example.org"));
+    write(place.path("moved.toml"), genesis.replace("https://10.0.0.2", "https://10.0.0.9")).unwrap();
+    assert!(refusal("moved.toml", CARDS).contains("10.0.0.9"));
 }
 
 #[test]
@@ -62,7 +66,7 @@ fn the_checksum_covers_what_the_cards_say_and_not_how_they_were_saved() {
         checksum("cards/d.toml cards/c.toml cards/b.toml mailed.toml")
     };
     assert_eq!(with(format!("\u{feff}{}", card.replace('\n', "\r\n"))), first);
-    assert_ne!(with(card.replace("a.example.com", "a.example.org")), first);
+    assert_ne!(with(card.replace("10.0.0.1", "10.0.0.9")), first);
     place.succeed(&words("tls new --host other --ca other --out other"));
     let other = read_to_string(place.path("other/ca.pem")).unwrap();
     assert_ne!(with(card.replace("-----BEGIN", &format!("{other}-----BEGIN"))), first);
@@ -71,13 +75,15 @@ fn the_checksum_covers_what_the_cards_say_and_not_how_they_were_saved() {
 #[test]
 fn slips_are_refused_and_change_nothing() {
     let place = found();
+    let both = ["ca.pem", "ca-key.pem"].map(|name| read_to_string(place.path(name)).unwrap());
+    write(place.path("ca.pem"), both.concat()).unwrap();
     json(&place, "setup keys e --host e.example.com");
+    assert!(!read_to_string(place.path("cards/e.toml")).unwrap().contains("PRIVATE"));
     let key = read_to_string(place.path("a/vote.pem")).unwrap();
     for (line, exit, cause) in [
         ("setup keys a --host a.example.com", 9, "exists"),
         ("setup keys ../f --host f.example.com", 1, "name"),
         ("setup trust cards/a.toml cards/a.toml", 1, "a second card of a"),
-        ("setup trust cards/a.toml cards/e.toml", 1, "--organisation"),
         ("setup trust a/member.toml", 1, "is not a member's card"),
         ("setup trust a/vote.pem", 1, "is not a member's card"),
         ("setup trust cards/a.toml --out a/vote.pem", 1, "secret key"),

@@ -90,7 +90,7 @@ pub(crate) const ALL_VOTE: &str = "quorate -q status";
 
 const ROTATE: &str = "quorate member rotate --dir $NODE --key operator.pem";
 
-/// Sets up four members with TLS, each on its own machine, as a single organisation would, but with IP addresses. Before
+/// Sets up four members with TLS, each on its own machine, as a single organisation would, but with IP addresses, and open to readers. Before
 /// starting each node, calls `prepare` with the member's machine and name.
 pub(crate) fn set_up(network: &Network, blocks: &Blocks, prepare: impl Fn(&Machine, &str)) -> [Machine; 4] {
     let machines = four_machines(network);
@@ -101,7 +101,10 @@ pub(crate) fn set_up(network: &Network, blocks: &Blocks, prepare: impl Fn(&Machi
 
 fn make_files(desk: &Machine, blocks: &Blocks) {
     let block = blocks.take(SET_UP, "# acme, at its desk\nfor name");
-    desk.run(&format!("number=0\n{}", block.replace("$name.example.com", "10.0.0.$((number += 1))")));
+    desk.run(&format!(
+        "number=0\n{}",
+        block.replace("$name.example.com", "10.0.0.$((number += 1))").replace(" --private", "")
+    ));
     with_short_epochs(&desk.home.join("genesis.toml"));
 }
 

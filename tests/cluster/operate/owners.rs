@@ -63,6 +63,8 @@ fn what_root_creates_goes_to_the_owner_of_the_directory() {
     net.succeed(&words("backup restore ../saved --dir node0"));
     assert_eq!(foreign(&dir), [dir.join("operator.pem")], "what root has put there stays root's");
     net.succeed(&words("node check --dir node0"));
+    net.succeed(&words("reopen seal --dir node0"));
+    assert_eq!(foreign(&dir), [dir.join("operator.pem")]);
 }
 
 #[test]
@@ -93,7 +95,9 @@ fn the_owner_cannot_steer_root_to_other_files() {
     ["linked", "other"].iter().for_each(|name| write(roots.join(name), "").unwrap());
     symlink(&roots, data.join("soft")).unwrap();
     std::fs::hard_link(roots.join("linked"), data.join("hard")).unwrap();
+    std::fs::rename(roots.join("other"), data.join("moved")).unwrap();
     net.run(&words("node status --dir node0"));
+    std::fs::rename(data.join("moved"), roots.join("other")).unwrap();
     remove_dir_all(&data).unwrap();
     symlink(&roots, &data).unwrap();
     let said = String::from_utf8(net.run(&words("node status --dir node0")).stderr).unwrap();

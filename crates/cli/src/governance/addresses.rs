@@ -5,11 +5,9 @@ use crate::names::word;
 use futures_util::future::{OptionFuture, join, join_all};
 use quorate_client::Client;
 use quorate_client::roles::LedgerChange;
+use quorate_node::SLOW_LOOKUP;
 use quorate_types::{AccessChange, Change};
-use std::time::Duration;
 
-/// How long each trial may take. It outlasts one silent name server.
-const TRIAL_LIMIT: Duration = Duration::from_secs(7);
 /// Another operator has chosen the addresses of a proposal, and must not make this machine scan a network.
 const MAX_TRIALS: usize = 4;
 
@@ -41,7 +39,7 @@ pub(crate) fn joiners_peer(change: &Change) -> Option<&str> {
 }
 
 async fn of_peer(peer: &str) -> Option<String> {
-    let why = match tokio::time::timeout(TRIAL_LIMIT, tokio::net::lookup_host(peer)).await {
+    let why = match tokio::time::timeout(SLOW_LOOKUP, tokio::net::lookup_host(peer)).await {
         Ok(found) => found.err()?.to_string(),
         Err(_) => "the name server gives no answer".to_owned(),
     };
@@ -52,7 +50,7 @@ async fn of_peer(peer: &str) -> Option<String> {
 }
 
 async fn of_api(context: &Context, api: &str) -> Option<String> {
-    let why = match context.with_tls(Client::builder().timeout(TRIAL_LIMIT)).ok()?.status_of(api).await {
+    let why = match context.with_tls(Client::builder().timeout(SLOW_LOOKUP)).ok()?.status_of(api).await {
         Ok(status) if status.ledger_id == context.ledger().ok()?.0 => return None,
         Ok(_) => "it serves another ledger".to_owned(),
         Err(why) => why,

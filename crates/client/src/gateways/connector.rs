@@ -15,14 +15,15 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
-use tokio::time::timeout;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tonic::codegen::http::Uri;
 use tonic::codegen::{BoxFuture, Service, StdError};
 
-/// How long one address of a name may be silent before the client also tries the next.
+/// How long a lookup, or one address of a name, may be silent before the client also tries another address.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
 
 /// What the connections to all gateways of a client share.
@@ -66,6 +67,9 @@ pub(super) trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
+/// Where any connection to a gateway has last reached it. Clones share it.
+pub(super) type LastAddress = watch::Sender<Option<SocketAddr>>;
+
 /// Opens one of the connections to a gateway, and opens it again after it has ended.
 #[derive(Clone, Debug)]
 pub(super) struct Connector {
@@ -73,26 +77,27 @@ pub(super) struct Connector {
     pub(super) dialer: Arc<Dialer>,
     pub(super) refusal: Refusal,
     pub(super) opening: Arc<Opening<Box<dyn Io>>>,
+    pub(super) last: LastAddress,
 }
 
 impl Connector {
     fn attempt(&self) -> impl Fn() -> BoxFuture<Box<dyn Io>, StdError> + Send + use<> {
         // An attempt must not own the `Opening`, whose end stops it.
-        let (gateway, dialer, reached) = (self.gateway.clone(), self.dialer.clone(), self.opening.reached());
-        move || Box::pin(Self::open(gateway.clone(), dialer.clone(), reached.clone()))
+        let (gateway, dialer, last) = (self.gateway.clone(), self.dialer.clone(), self.last.clone());
+        let reached = self.opening.reached();
+        move || Box::pin(Self::open(gateway.clone(), dialer.clone(), last.clone(), reached.clone()))
     }
 
     async fn open(
         gateway: Uri,
         dialer: Arc<Dialer>,
+        last: LastAddress,
         reached: impl Fn(Step),
     ) -> Result<Box<dyn Io>, StdError> {
         let has_tls = gateway.scheme_str() == Some("https");
         let host = gateway.host().unwrap_or_default().trim_matches(['[', ']']);
         let port = gateway.port_u16().unwrap_or(if has_tls { 443 } else { 80 });
-        let addresses = lookup_host((host, port)).await.map_err(|error| named(NO_ADDRESS, &error))?;
-        reached(Step::Tcp);
-        let tcp = first_to_answer(addresses).await.map_err(|error| named("tcp connect error", &error))?;
+        let tcp = connect(lookup_host((host, port)), &last, &reached).await?;
         tcp.set_nodelay(true)?;
         if !has_tls {
             return Ok(Box::new(tcp));
@@ -110,6 +115,27 @@ impl Connector {
 
 fn named(step: &str, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{step}: {error}"))
+}
+
+/// Connects to an address that `lookup` finds. While that is slow, the `last` address will do.
+async fn connect(
+    lookup: impl Future<Output = io::Result<impl Iterator<Item = SocketAddr>>>,
+    last: &LastAddress,
+    reached: impl Fn(Step),
+) -> io::Result<TcpStream> {
+    let known = *last.borrow();
+    let again = async {
+        sleep(NEXT_ADDRESS_AFTER).await;
+        TcpStream::connect(known?).await.ok()
+    };
+    let addresses = tokio::select! {
+        found = lookup => found.map_err(|error| named(NO_ADDRESS, &error))?,
+        Some(tcp) = again => return Ok(tcp),
+    };
+    reached(Step::Tcp);
+    let tcp = first_to_answer(addresses).await.map_err(|error| named("tcp connect error", &error))?;
+    last.send_replace(tcp.peer_addr().ok());
+    Ok(tcp)
 }
 
 /// Connects to the first of `addresses` that answers.
@@ -154,5 +180,21 @@ impl Service<Uri> for Connector {
             let (io, open) = opened.inspect_err(|error| this.refusal.failed(error.as_ref()))?;
             Ok(TokioIo::new(FirstBytes::new(io, this.refusal, open)))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::{pending, ready};
+
+    #[tokio::test]
+    async fn only_the_first_connection_waits_for_a_slow_name_server() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (address, last) = (listener.local_addr().unwrap(), LastAddress::default());
+        let slow = pending::<io::Result<std::iter::Empty<SocketAddr>>>;
+        assert!(timeout(NEXT_ADDRESS_AFTER * 2, connect(slow(), &last, drop)).await.is_err());
+        connect(ready(Ok([address].into_iter())), &last, drop).await.unwrap();
+        assert_eq!(connect(slow(), &last, drop).await.unwrap().peer_addr().unwrap(), address);
     }
 }

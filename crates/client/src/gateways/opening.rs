@@ -1,14 +1,15 @@
 //! Decides how long a connection may take to open.
 //!
 //! A slow name server or link looks like a machine that is off. So no call cancels an opening, and the limits of
-//! calls apply to it only while most other gateways are connected. Otherwise a call waits for its caller's timeout.
+//! calls apply to it only while most other gateways are connected. Otherwise calls wait for it, until the caller's
+//! timeout has passed once.
 
 use crate::link::{NO_ADDRESS, NO_ANSWER};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -99,6 +100,8 @@ pub(super) struct Opening<T> {
     open: Arc<AtomicUsize>,
     /// The furthest step of the attempts that are under way.
     step: watch::Sender<Option<Step>>,
+    /// Since when calls have waited for this opening.
+    since: Mutex<Option<Instant>>,
     /// The task of those attempts, while nobody waits for it.
     parked: Mutex<JoinSet<Result<T, StdError>>>,
 }
@@ -120,8 +123,8 @@ impl<T: Send + 'static> Opening<T> {
     pub(super) fn new(reach: &Reach, is_main: bool) -> Arc<Self> {
         let weight = usize::from(is_main);
         reach.counts.send_modify(|counts| counts.gateways += weight);
-        let (open, step, parked) = Default::default();
-        Arc::new(Self { reach: reach.clone(), weight, open, step, parked })
+        let (open, step, since, parked) = Default::default();
+        Arc::new(Self { reach: reach.clone(), weight, open, step, since, parked })
     }
 
     /// The function with which an attempt reports its progress.
@@ -143,8 +146,7 @@ impl<T: Send + 'static> Opening<T> {
         &self,
         attempt: impl Fn() -> BoxFuture<T, StdError> + Send + 'static,
     ) -> Result<(T, Open), StdError> {
-        let parked = || self.parked.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut task = std::mem::take(&mut *parked());
+        let mut task = std::mem::take(&mut *lock(&self.parked));
         // A failure that nobody has waited for may be long past.
         if let Some(Ok(Ok(opened))) = task.try_join_next() {
             return Ok((opened, self.count_as_open()));
@@ -152,22 +154,31 @@ impl<T: Send + 'static> Opening<T> {
         if task.is_empty() {
             task.spawn(race(attempt, self.step.clone()));
         }
+        let patience = self.patience_left();
         let is_spare = async {
             drop(self.step.subscribe().wait_for(|step| *step == Some(Step::Tcp)).await);
             sleep(TCP_WAIT).await;
-            self.reach.until(Counts::suffice).await;
+            let _ = timeout(patience.saturating_sub(TCP_WAIT), self.reach.until(Counts::suffice)).await;
             self.step() == Some(Step::Tcp)
         };
         tokio::select! {
-            Some(ended) = task.join_next() => Ok((ended??, self.count_as_open())),
+            Some(ended) = task.join_next() => {
+                *lock(&self.since) = None;
+                Ok((ended??, self.count_as_open()))
+            }
             true = is_spare => {
-                *parked() = task;
+                *lock(&self.parked) = task;
                 Err(Step::Tcp.timed_out())
             }
         }
     }
 
+    fn patience_left(&self) -> Duration {
+        self.reach.patience.saturating_sub(lock(&self.since).get_or_insert_with(Instant::now).elapsed())
+    }
+
     fn count_as_open(&self) -> Open {
+        *lock(&self.since) = None;
         self.open.fetch_add(1, Ordering::Relaxed);
         self.reach.counts.send_modify(|counts| counts.connected += self.weight);
         Open { reach: self.reach.clone(), own: self.open.clone(), weight: self.weight }
@@ -187,9 +198,13 @@ impl<T: Send + 'static> Opening<T> {
         let may_begin = self.reach.until(|counts| is_open() || counts.suffice());
         tokio::select! {
             ended = call => Some(ended),
-            _ = timeout(self.reach.patience.saturating_sub(limit), may_begin) => None,
+            _ = timeout(self.patience_left().saturating_sub(limit), may_begin) => None,
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Begins an attempt every [`ATTEMPT_EVERY`], and returns the result of the first that ends.

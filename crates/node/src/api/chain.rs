@@ -153,8 +153,8 @@ impl Chain {
         };
         (!needed.is_empty() && !needed.iter().any(|host| self.covers(host))).then(|| {
             format!(
-                "it is not valid for {}; if the node moves, give the ledger its new address (quorate member \
-                 address), or restart the node",
+                "it is not valid for {}; issue it with that host, or if the node moves, give the ledger its new \
+                 address (quorate member address)",
                 needed.join(" or ")
             )
         })

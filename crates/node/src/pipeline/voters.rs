@@ -70,7 +70,11 @@ impl Published {
 impl Shared {
     /// Whether this member votes. A standby that follows its primary does its part too.
     fn votes(&self, phase: Phase) -> bool {
-        phase == Phase::Normal && !self.is_sealed && (self.is_standby() || self.signer.why_away().is_none())
+        let does_its_part = match self.is_standby() {
+            true => matches!(phase, Phase::Normal | Phase::Learner),
+            false => phase == Phase::Normal && self.signer.why_away().is_none(),
+        };
+        does_its_part && !self.is_sealed
     }
 
     /// How many members vote, among this one and those that it hears.

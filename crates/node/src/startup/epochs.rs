@@ -40,6 +40,8 @@ const CONNECTED_ASK_INTERVAL: Duration = Duration::from_secs(20);
 const GATEWAY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long that connection may take to open. The node asks other gateways meanwhile.
 const OPEN_LIMIT: Duration = Duration::from_secs(30);
+/// How long to wait for a lookup where somebody waits for the result. It outlasts one silent name server.
+pub const SLOW_LOOKUP: Duration = Duration::from_secs(7);
 
 /// Returns the configured gateways. If none are configured, falls back to the gateways in the
 /// member set and the genesis.
@@ -292,7 +294,8 @@ pub(crate) async fn look_before_leading(config: &FileConfig, keys: &Keys) {
         // A primary must start without its standby, so it waits only for the name server.
         let given_up = async {
             let hosts = gateways.iter().filter_map(|gateway| gateway.rsplit("://").next());
-            futures_util::future::join_all(hosts.map(tokio::net::lookup_host)).await;
+            let _ = timeout(SLOW_LOOKUP, futures_util::future::join_all(hosts.map(tokio::net::lookup_host)))
+                .await;
             sleep(GATEWAY_TIMEOUT).await;
         };
         tokio::select! {

@@ -5,7 +5,7 @@
 //! and covers a new nonce, so no gateway can answer for another member, or replay an old answer.
 
 use crate::config::FileConfig;
-use crate::startup::epochs::{call, gateways, tls};
+use crate::startup::epochs::{SLOW_LOOKUP, call, gateways, tls};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::{Tls, mark_from, v1};
@@ -14,10 +14,7 @@ use quorate_types::Seq;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long the connection to a member may take to open. It outlasts one silent name server, but an operator's
-/// command waits for the result.
-const OPEN_LIMIT: Duration = Duration::from_secs(7);
-/// How long a member may then take to answer.
+/// How long a member may take to answer, once its connection is open.
 const MARK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How many characters of a gateway's error the node repeats.
 const MAX_ERROR_CHARS: usize = 200;
@@ -60,7 +57,7 @@ fn confirmed(mut heights: Vec<Seq>, faults: u16) -> Seq {
 async fn mark(gateway: &str, tls: &Tls, nonce: Nonce) -> Result<ReadMark, String> {
     let request = v1::GetMarkRequest { nonce: nonce.to_vec() };
     let mark =
-        call(gateway, tls, (OPEN_LIMIT, MARK_TIMEOUT), |mut api| async move { api.get_mark(request).await })
+        call(gateway, tls, (SLOW_LOOKUP, MARK_TIMEOUT), |mut api| async move { api.get_mark(request).await })
             .await?;
     mark_from(&mark).map_err(|_| "the answer is malformed".to_owned())
 }

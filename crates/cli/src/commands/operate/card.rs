@@ -7,6 +7,7 @@ use crate::names::word;
 use crate::text_files;
 use base64::Engine;
 use quorate_crypto::public_key_to_text;
+use quorate_types::genesis::address::peer_fault;
 use quorate_types::{ErrorCode, Genesis, GenesisMember, NamedKey, PublicKey};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -43,7 +44,7 @@ pub(super) struct Card {
     pub(super) member: GenesisMember,
     pub(super) operator: NamedKey,
     pub(super) client: NamedKey,
-    /// The certificates in PEM, written anew: nothing else in the sender's text may reach `trust.pem`.
+    /// The certificates, in PEM.
     pub(super) authority: String,
 }
 
@@ -55,15 +56,18 @@ impl Card {
     fn parse(path: &Path, text: &str) -> Result<Self> {
         let refused = |why: String| {
             Failure::input(format!("{} is not a member's card", path.display()), why)
-                .only_fix("use the unchanged file that quorate setup keys has written to the folder cards")
+                .only_fix("use the file that quorate setup keys has written to the folder cards; have it sent as an attachment")
         };
         // A parser's error would quote the line, which in another file may be a secret.
-        let file: CardFile = toml::from_str(text).map_err(|error| refused(error.message().to_owned()))?;
-        if file.card != 1 {
-            return Err(refused(format!("it has the format {}, which needs a newer program", file.card)));
+        let table: toml::Table = toml::from_str(text).map_err(|error| refused(error.message().to_owned()))?;
+        if let Some(format @ 2..) = table.get("card").and_then(toml::Value::as_integer) {
+            return Err(refused(format!("it has the format {format}, which needs a newer program")));
         }
-        let certificates = quorate_api::certificates(file.authority.as_bytes())
-            .map_err(|why| refused(format!("its authority is unusable: {why}")))?;
+        let file: CardFile =
+            table.try_into().map_err(|error: toml::de::Error| refused(error.message().to_owned()))?;
+        if let Some(fault) = peer_fault(&file.address) {
+            return Err(refused(format!("its address cannot be used: {fault}")));
+        }
         let named = |name: String, key: &str| match public_key(key) {
             Ok(key) => Ok(NamedKey { name, key }),
             Err(failure) => Err(refused(failure.headline().to_owned())),
@@ -72,7 +76,8 @@ impl Card {
             member: member_of(path, file.member, &file.address, "https")?,
             client: named(format!("{}-app", file.organisation), &file.client)?,
             operator: named(file.organisation, &file.operator)?,
-            authority: certificates.iter().map(|der| pem(der)).collect(),
+            authority: certificates_in(&file.authority)
+                .map_err(|why| refused(format!("its authority is unusable: {why}")))?,
         })
     }
 
@@ -81,6 +86,11 @@ impl Card {
         let text = path.is_file().then(|| text_files::read(path).ok())??;
         toml::from_str::<toml::Table>(&text).ok()?.contains_key("card").then(|| Self::parse(path, &text))
     }
+}
+
+/// The certificates in `text`, written anew in PEM. Nothing else in it, such as a key, may reach a card or `trust.pem`.
+pub(super) fn certificates_in(text: &str) -> Result<String, String> {
+    Ok(quorate_api::certificates(text.as_bytes())?.iter().map(|der| pem(der)).collect())
 }
 
 fn pem(der: &[u8]) -> String {
@@ -95,16 +105,6 @@ pub(super) struct Cards(pub(super) Vec<Card>);
 impl Cards {
     pub(super) fn read(paths: &[PathBuf]) -> Result<Self> {
         let cards: Vec<Card> = paths.iter().map(|path| Card::read(path)).collect::<Result<_>>()?;
-        let shares = |(at, card): (usize, &Card)| {
-            let is_renamed =
-                |other: &&Card| other.operator.key == card.operator.key && other.operator != card.operator;
-            Some([cards[..at].iter().find(is_renamed)?, card].map(|one| word(&one.operator.name).to_string()))
-        };
-        if let Some([first, second]) = cards.iter().enumerate().find_map(shares) {
-            return Err(Failure::input(format!("{first} and {second} have the same operator key"), "each key belongs to one owner")
-                .only_fix("give the members of one organisation the same name for it: quorate setup keys NAME --organisation NAME")
-                .fix("or write that name in each of their cards"));
-        }
         let mut names = BTreeSet::new();
         match cards.iter().zip(paths).find(|(card, _)| !names.insert(&card.member.name)) {
             Some((card, path)) => Err(Failure::input(
@@ -170,6 +170,7 @@ impl Cards {
         Err(Failure::new(ErrorCode::BadGenesis)
             .what("the genesis differs from the cards")
             .why(first)
-            .only_fix("if a card is missing here, get it from its owner; otherwise do not use this genesis"))
+            .only_fix("name the cards of all founders, and of no member that has joined later")
+            .fix("if you did, do not use this genesis"))
     }
 }

@@ -8,11 +8,13 @@ use crate::commands::operate::card::Cards;
 use crate::commands::operate::key::MemberFile;
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
+use crate::governance::addresses::warn;
 use crate::governance::raising::reports::first_command;
 use crate::governance::raising::standing::BY_MEMBERS;
 use crate::lookalikes;
 use crate::names::{check_new, word};
 use crate::options::NewLedger;
+use crate::runtime::online;
 use crate::safe_files;
 use crate::schema::{Hash, Schema};
 use crate::text_files;
@@ -20,6 +22,7 @@ use clap::{Args, Subcommand};
 use documents::{
     Checked, Created, Described, GENESIS_CHECK, GENESIS_HASH, GENESIS_NEW, GENESIS_SHOW, Hashed, parameters,
 };
+use futures_util::future::join_all;
 use quorate_client::TrustRoot;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier, public_key_from_text, public_key_to_text};
 use quorate_ledger::reopen::{has_opening, listed_clients};
@@ -113,6 +116,11 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
             let checked = Checked { genesis: Described::of(&trust), valid: true, warnings };
             context.output.data(&GENESIS_CHECK.of(&checked), || format!("valid\n{}", whole_text(&trust)));
             note(context, &checked.warnings);
+            // A ledger cannot correct an address before all members have answered at theirs.
+            let peers = trust.genesis().members.iter().filter(|_| !cards.is_empty());
+            online(async {
+                Ok(join_all(peers.map(|member| warn(context, Some(&member.peer), None))).await)
+            })?;
             Ok(())
         }
     }
@@ -289,7 +297,7 @@ fn create(context: &Context, genesis: Genesis, out: &Path) -> Result {
         Failure::new(ErrorCode::BadGenesis)
             .what("no valid genesis can be created with these options")
             .why(error.to_string())
-            .fix("correct the options")
+            .fix("check that no member is missing, and correct the options")
     })?;
     safe_files::write(out, printed).map_err(|error| Failure::io(out, &error))?;
     let warnings = all_warnings(trust.genesis());
@@ -340,7 +348,10 @@ fn text(trust: &TrustRoot) -> String {
     let registry = match genesis.registry {
         RegistryMode::Open => "any key may send transactions".to_owned(),
         RegistryMode::Closed => {
-            format!("{} registered keys may send transactions", listed_clients(genesis).len())
+            format!(
+                "{} registered keys may send transactions; anyone may read",
+                listed_clients(genesis).len()
+            )
         }
         RegistryMode::Private => {
             format!(

@@ -120,9 +120,7 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
 }
 
 pub(crate) fn check(context: &Context, file: &NodeFile) -> Result {
-    let config = config_of(context, file)?;
-    owner::change_nothing();
-    check::run(context, &file.path(), &config)
+    check::run(context, &file.path(), &config_of(context, file)?)
 }
 
 fn bad_log_level(why: String) -> Failure {

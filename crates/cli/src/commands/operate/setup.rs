@@ -1,6 +1,6 @@
 //! `quorate setup`: makes the files with which an organisation founds or joins a ledger.
 
-use super::card::{CardFile, Cards};
+use super::card::{Card, CardFile, Cards, certificates_in};
 use super::key::{agent, new_key, new_member};
 use super::tls::{self, NodeCertificate};
 use crate::context::Context;
@@ -45,7 +45,8 @@ pub(crate) struct Keys {
     /// Port of the node, for UDP and TCP
     #[arg(long, default_value_t = 7238, value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
-    /// Name of the operator; the first client is NAME-app. By default the member's name
+    /// Name of the operator; the first client is NAME-app. By default that in an earlier card with
+    /// this operator, or else the member's name
     #[arg(long, value_name = "NAME")]
     organisation: Option<String>,
     #[command(flatten)]
@@ -61,7 +62,8 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
 
 fn keys(context: &Context, options: &Keys) -> Result {
     let Keys { member: name, host, port, .. } = options;
-    let organisation = options.organisation.as_ref().unwrap_or(name);
+    let organisation =
+        &options.organisation.clone().or_else(|| known_organisation(context)).unwrap_or_else(|| name.clone());
     [name, organisation, &format!("{organisation}-app")].into_iter().try_for_each(|name| check_new(name))?;
     let (dir, card) = (Path::new(name), Path::new("cards").join(format!("{name}.toml")));
     if dir.file_name() != Some(dir.as_os_str()) || name == "cards" {
@@ -72,8 +74,18 @@ fn keys(context: &Context, options: &Keys) -> Result {
         .only_fix("choose a name like alice"));
     }
     if let Some(taken) = [dir, &card].into_iter().find(|path| path.symlink_metadata().is_ok()) {
-        return Err(Failure::from(KeyError::Exists(taken.display().to_string()))
-            .only_fix("choose another name, or work in another directory"));
+        return Err(Failure::from(KeyError::Exists(taken.display().to_string())).only_fix(format!(
+            "choose another name; or, if no genesis has these keys yet, delete {} and {}",
+            dir.display(),
+            card.display()
+        )));
+    }
+    if Path::new("ca.pem").exists() != Path::new("ca-key.pem").exists() {
+        return Err(Failure::input(
+            "only one of ca.pem and ca-key.pem is here",
+            "an authority consists of both",
+        )
+        .only_fix("bring the other back, or move this one away to create a new authority"));
     }
     let (vote, mut files) = (options.agent.reference(context)?, Vec::new());
     let mut public = |file: &str| -> Result<String> {
@@ -90,7 +102,8 @@ fn keys(context: &Context, options: &Keys) -> Result {
     files.extend(tls::issue(context, &certificate, !Path::new("ca.pem").exists())?.0);
     let (member, keys) = new_member(context, dir, name, vote)?;
     let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-    let authority = text_files::read(Path::new("ca.pem"))?;
+    let authority = certificates_in(&text_files::read(Path::new("ca.pem"))?)
+        .map_err(|why| Failure::input("ca.pem is unusable", why))?;
     let text = CardFile {
         card: 1,
         organisation: organisation.clone(),
@@ -122,6 +135,14 @@ fn keys(context: &Context, options: &Keys) -> Result {
     Ok(())
 }
 
+/// The name that the cards in this directory give its operator.
+fn known_organisation(context: &Context) -> Option<String> {
+    let own = context.read_key(Path::new("operator.pem")).ok()?.public_key();
+    let mut cards =
+        Path::new("cards").read_dir().ok()?.flatten().filter_map(|entry| Card::in_file(&entry.path())?.ok());
+    cards.find(|card| card.operator.key == own).map(|card| card.operator.name)
+}
+
 /// The file in which the node finds the passphrase of its keys.
 const PASSPHRASE: &str = "passphrase";
 
@@ -138,7 +159,11 @@ fn configuration(port: u16, is_encrypted: bool) -> String {
 
 fn trust(context: &Context, cards: &Cards, out: &Path) -> Result {
     let text = cards.distinct(|card| &card.authority).concat();
-    safe_files::write(out, text).map_err(|error| Failure::io(out, &error))?;
+    safe_files::write(out, &text).map_err(|error| Failure::io(out, &error))?;
+    let own = text_files::read(Path::new("ca.pem")).ok().and_then(|own| certificates_in(&own).ok());
+    if own.is_some_and(|own| !text.contains(&own)) {
+        context.output.note("warning: no card has the authority in ca.pem; if that is your new one, put its text into your card as `authority`");
+    }
     let members = Vec::from_iter(cards.0.iter().map(|card| card.member.name.clone()));
     let (file, checksum) = (out.display().to_string(), cards.checksum());
     let text = format!(

@@ -45,6 +45,7 @@ async fn a_call_ends_with_the_callers_timeout_and_the_step_has_a_name() {
     let (all, _) = gateways(0);
     let call = async {
         let (_, begins) = timed(all[0].before_limit(SECOND * 2, pending::<()>())).await;
+        assert_eq!(timed(all[0].before_limit(SECOND * 2, pending::<()>())).await.1, 0, "waits do not add up");
         (begins, all[0].step())
     };
     let (opened, call) = tokio::join!(open(&all[0], Step::Lookup, &[]), call);

@@ -24,6 +24,7 @@ impl Place {
         let file = named.join(CONFIG);
         let config = file.exists().then(|| FileConfig::load(&file, std::iter::empty()));
         let config = config.transpose().map_err(NodeError::from)?;
+        config.iter().for_each(|config| crate::owner::visit(&file, config));
         let inside = named.join("data");
         let data = match config.as_ref().map(|config| &config.node.dir) {
             // A copy keeps the configuration of its original, which may name an absolute path.
