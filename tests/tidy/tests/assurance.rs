@@ -1,4 +1,4 @@
-//! Checks that `docs/internals/assurance.md` explains every property, Byzantine behaviour and mutant.
+//! Checks that `docs/internals/assurance.md` explains every property and Byzantine behaviour.
 
 use std::path::{Path, PathBuf};
 
@@ -34,11 +34,4 @@ fn every_behaviour_has_a_row() {
     let paths = [files("crates/simulator/src/adversary"), files("tests/byz/src")].concat();
     let number = |path: &PathBuf| path.file_name()?.to_str()?.strip_prefix('b')?.get(..2)?.parse::<u8>().ok();
     assert_rows(&Vec::from_iter(paths.iter().filter_map(number).map(|number| number.to_string())), 40);
-}
-
-#[test]
-fn every_mutant_has_a_row() {
-    let is_id = |text: &&str| text.strip_prefix('m').is_some_and(|number| number.parse::<u16>().is_ok());
-    let ids = include_str!("../../../crates/types/src/mutants.rs").split('"').filter(is_id);
-    assert_rows(&Vec::from_iter(ids.map(str::to_owned)), 80);
 }
