@@ -143,6 +143,8 @@ fn every_command_runs_against_a_live_testnet() {
         ("key token", ""),
         ("tls new", "--host 127.0.0.1 --out eve"),
         ("tls add", "--host 127.0.0.1 --out eve"),
+        ("setup keys", "fay --host 127.0.0.1"),
+        ("setup trust", "cards/fay.toml"),
         ("password set", "shop --users users.toml"),
         ("password list", "--users users.toml"),
         ("password remove", "shop --users users.toml"),

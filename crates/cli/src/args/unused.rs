@@ -6,9 +6,10 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 
 /// The commands that talk to no ledger of the user's choice, and sign with no key of the user's.
-const SELF_CONTAINED: [&str; 17] = [
+const SELF_CONTAINED: [&str; 18] = [
     "dev",
     "testnet",
+    "setup",
     "tls",
     "etcd",
     "password",

@@ -23,8 +23,8 @@ const OTHERS: &str = "app get, app keys, app list, backup, block, client list, c
     console, contract build, contract new, contract query, contract test, contract watch, debug, \
     dev, etcd, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
     node check, node downgrade, node init, node run, node set-aside, node status, password, proxy, reader new, receipt, \
-    reopen, role list, role show, rules show, schema, sql, status, testnet, tls, topic history, topic list, topic read, \
-    topic watch, tx show, verify, version, why";
+    reopen, role list, role show, rules show, schema, setup, sql, status, testnet, tls, topic history, topic list, \
+    topic read, topic watch, tx show, verify, version, why";
 const FIRST: &str = "--key net/keys/operator.pem";
 const SECOND: &str = "--key net/keys/operator2.pem";
 const CLIENT: &str = "--key net/keys/client.pem";
