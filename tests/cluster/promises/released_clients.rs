@@ -130,6 +130,10 @@ fn released_clients_follow_every_change_of_clients_and_operators() {
     drop(watchers);
     until("all replicas have the same blocks", || all_equal(&net));
     net.succeed(&["testnet", "down"]);
+    // Released programs cannot read the checksums of store format 5.
+    for node in ["node0", "node1"] {
+        net.succeed(&["node", "downgrade", "--store-format", "4", "--dir", node]);
+    }
     old(&net, &["verify", "node0"], 0);
     old(&net, &["verify", "compare", "node0", "node1"], 0);
 }
