@@ -54,8 +54,11 @@ impl Both<'_> {
             let print = |mut command: std::process::Command| {
                 let output = command.current_dir(self.net.dir()).output().unwrap();
                 assert!(output.status.code() != Some(2), "{line}: {output:?}");
-                // The last release prints no `base` with the answer to a query.
-                let is_new = |field: &str| line.contains("sql query") && field.starts_with("  \"base\": ");
+                // The last release prints no `base` with the answer to a query, and has no documents of `setup`.
+                let is_new = |field: &str| {
+                    (line.contains("sql query") && field.starts_with("  \"base\": "))
+                        || (line.trim() == "schema" && field.contains("setup."))
+                };
                 let text = String::from_utf8_lossy(&output.stdout);
                 let known: String = text.split_inclusive('\n').filter(|field| !is_new(field)).collect();
                 (output.status.code(), steady(&known))

@@ -170,7 +170,13 @@ fn new(context: &Context, options: NewGenesis) -> Result {
         true => BY_MEMBERS.to_owned(),
         false => format!("quorate rules {} --key OPERATOR.pem", first_command(&genesis)),
     };
+    let is_readable = genesis.registry != RegistryMode::Private;
     create(context, genesis, &options.out)?;
+    if is_readable && !options.cards.is_empty() {
+        context
+            .output
+            .note("anyone who reaches a node may read this ledger; with --private, only its keys may");
+    }
     if stops_with_either {
         context.output.note(
             "this ledger stops while either member is away; with --standby, the first goes on without the second",
@@ -348,10 +354,7 @@ fn text(trust: &TrustRoot) -> String {
     let registry = match genesis.registry {
         RegistryMode::Open => "any key may send transactions".to_owned(),
         RegistryMode::Closed => {
-            format!(
-                "{} registered keys may send transactions; anyone may read",
-                listed_clients(genesis).len()
-            )
+            format!("{} registered keys may send transactions", listed_clients(genesis).len())
         }
         RegistryMode::Private => {
             format!(

@@ -28,6 +28,9 @@ fn a_released_pair_and_its_released_reopening_go_on_and_can_be_reopened() {
         assert_eq!(json(&net, &format!("{client} topic read log"))["entries"][0]["entry"], "first");
     };
     works(".");
+    for node in ["node0", "node1"] {
+        json(&net, &format!("node downgrade --store-format 4 --dir {node}"));
+    }
     old(&net, "reopen all node0 node1 --out a --yes --above 1086400000");
     works("a");
     let mut last = (0, 0);
