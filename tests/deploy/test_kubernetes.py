@@ -2,22 +2,21 @@
 
 import json
 import re
-import shlex
-from contextlib import closing
-from dataclasses import replace
 from pathlib import Path
 from urllib.error import HTTPError
 
 import pytest
 
-from support import images
-from support.container import Container
+from support import images, node
 from support.control_plane import DEFAULT, ControlPlane
-from support.kubelet import Kubelet
-from support.tools import CHART, MEMBERS, ROOT, Failed, block, http, run, until
+from support.network import GATEWAY
+from support.pages import steps
+from support.tools import CHART, MEMBERS, ROOT, TIME_LIMIT, Failed, block, http, run, until
 
 pytestmark = pytest.mark.containers
 
+# The cluster has one machine, with two cores.
+SMALL = 'spreadBy: ""\nresources: {requests: {cpu: 250m}}\n'
 OTHER_VALUES = """
 image: {tag: "1", pullSecrets: [registry]}
 tls: false
@@ -32,29 +31,76 @@ members:
 """
 
 
+@pytest.fixture(scope="module")
+def disk(engine, tmp_path_factory):
+    disk = images.disk(engine, tmp_path_factory.mktemp("images"))
+    yield disk
+    disk.unlink()
+
+
 @pytest.fixture
-def cluster(network, monkeypatch):
+def cluster(disk, network, monkeypatch):
     monkeypatch.setenv("CHART", str(CHART))
-    for port, name in enumerate(MEMBERS, 7238):
-        network.forward(port, f"trade-{name}.default.svc", 7238)
-    with closing(Kubelet(ControlPlane(network))) as kubelet:
-        yield kubelet
+    cluster = ControlPlane(network)
+    node.boot(cluster, disk)
+    yield cluster
+    print(run("kubectl", "get", "pods,events", "--output=wide"))
 
 
 def shell(commands):
-    output = run("sh", "-ec", commands, stdin="yes\n")
+    # A block may wait for each member in turn.
+    output = run("sh", "-ec", commands, stdin="yes\n", limit=len(MEMBERS) * TIME_LIMIT)
     print(commands, output, sep="\n")
     return output
 
 
-def in_pod(cluster, pod, command):
-    return cluster.pods[pod].containers["node"].exec(command.split())
+def four_members():
+    return block("members: {alice") + SMALL
+
+
+def in_pod(pod, command):
+    return shell(f"kubectl exec {pod} -- {command}")
+
+
+def pods(cluster):
+    return {pod["metadata"]["name"]: pod["status"] for pod in cluster.ask(f"{DEFAULT}/pods")["items"]}
+
+
+def address(cluster, pod):
+    return cluster.ask(f"{DEFAULT}/pods/{pod}")["status"]["podIP"]
+
+
+def last_words(cluster):
+    """What the kubelet reports of the containers that have ended."""
+    containers = [one for status in pods(cluster).values() for one in status.get("containerStatuses", [])]
+    ends = [one[key].get("terminated", {}) for one in containers for key in ("state", "lastState")]
+    return "".join(end.get("message", "") for end in ends)
+
+
+def wait_until_started(pod):
+    """The container `node` has passed its startup probe."""
+    shell(f"kubectl wait pod/{pod} --for create --timeout 5m")
+    shell(f"kubectl wait pod/{pod} --for 'jsonpath={{.status.containerStatuses[0].started}}=true' --timeout 5m")
+
+
+def probe(cluster, pod, kind, name="node"):
+    """Asks what the kubelet asks, which would act only after many failures."""
+    [container] = [one for one in cluster.ask(f"{DEFAULT}/pods/{pod}")["spec"]["containers"] if one["name"] == name]
+    get = container[kind]["httpGet"]
+    [port] = [port["containerPort"] for port in container["ports"] if port["name"] == get["port"]]
+    return http(f"{get['scheme'].lower()}://{address(cluster, pod)}:{port}{get['path']}")
+
+
+def wait_until_bob_follows(cluster):
+    wait_until_started("trade-bob-0")
+    status = f"https://{address(cluster, 'trade-bob-0')}:7238/v1/status"
+    until("bob follows", lambda: '"state":"learner"' in http(status))
 
 
 def may_evict(cluster, pod):
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
     try:
-        cluster.api.ask(f"{DEFAULT}/pods/{pod}/eviction?dryRun=All", "POST", eviction)
+        cluster.ask(f"{DEFAULT}/pods/{pod}/eviction?dryRun=All", "POST", eviction)
     except HTTPError as error:
         assert error.code == 429
         return False
@@ -64,52 +110,55 @@ def may_evict(cluster, pod):
 def test_four_members(cluster):
     shell(block("quorate genesis new"))
     shell(block("kubectl create configmap"))
-    Path("trade.yaml").write_text(block("members: {alice"))
+    Path("trade.yaml").write_text(four_members())
     shell(block("helm install"))
+    for number, (command, _) in enumerate(steps(block("kubectl port-forward"))):
+        cluster.network.start(f"forward-{number}", *command.removesuffix("&\n").split())
     until("the rules are raised", lambda: shell(block("quorate rules raise")))
     shell(block("quorate rules raise") + "quorate --timeout 2m app add coord --key operator.pem")
     add_the_proxy(cluster)
     lose_a_volume(cluster)
     shell("helm uninstall trade")
-    until("the pods have ended", lambda: not cluster.api.ask(f"{DEFAULT}/pods")["items"])
-    claims = cluster.api.ask(f"{DEFAULT}/persistentvolumeclaims")["items"]
+    until("the pods have ended", lambda: not pods(cluster))
+    claims = cluster.ask(f"{DEFAULT}/persistentvolumeclaims")["items"]
     assert ["deletionTimestamp" in claim["metadata"] for claim in claims] == [False] * 4
 
 
 def add_the_proxy(cluster):
-    Path("trade.yaml").write_text(block("members: {alice") + block("proxy:\n"))
+    Path("trade.yaml").write_text(four_members() + block("proxy:\n"))
     shell("helm upgrade trade $CHART -f trade.yaml")
     shell("kubectl wait statefulset --all --for jsonpath=.status.observedGeneration=3 --timeout 5m")
-    pods = cluster.api.ask(f"{DEFAULT}/pods?labelSelector=app.kubernetes.io/component=replica")["items"]
-    old = [pod for pod in pods if len(pod["spec"]["containers"]) == 1 and "deletionTimestamp" not in pod["metadata"]]
+    found = cluster.ask(f"{DEFAULT}/pods?labelSelector=app.kubernetes.io/component=replica")["items"]
+    old = [pod for pod in found if len(pod["spec"]["containers"]) == 1 and "deletionTimestamp" not in pod["metadata"]]
     assert len(old) == 4, "an upgrade restarts no pod"
     shell(block("kubectl delete pod"))
-    until("all links are open", lambda: in_pod(cluster, "trade-dave-0", "quorate why"))
+    until("all links are open", lambda: in_pod("trade-dave-0", "quorate why"))
 
     first, *_, last = until(
-        "the Service has four proxies", lambda: len(found := cluster.api.endpoints()["trade-proxy"]) == 4 and found
+        "the Service has four proxies", lambda: len(found := cluster.endpoints()["trade-proxy"]) == 4 and found
     )
     until("a proxy writes", lambda: http(f"http://{first}:2379/v3/kv/put", '{"key": "YQ==", "value": "Yg=="}'))
     answer = until("another reads", lambda: http(f"http://{last}:2379/v3/kv/range", '{"key": "YQ=="}'))
     assert json.loads(answer)["kvs"][0]["value"] == "Yg=="
     until("it serves Consul", lambda: json.loads(http(f"http://{first}:8500/v1/kv/a", "b", method="PUT")))
-    assert any(cluster.api.network.directory.glob("*/proxy/state/quorate/*")), "a proxy keeps its sessions"
+    assert any(node.files(f"trade-{name}", "proxy/state/quorate") for name in MEMBERS), "a proxy keeps its sessions"
 
 
 def lose_a_volume(cluster):
     until("the budget lets a member go", lambda: may_evict(cluster, "trade-alice-0"))
     shell("kubectl scale statefulset/trade-bob --replicas 0")
-    until("bob has stopped", lambda: "trade-bob-0" not in cluster.pods)
+    until("bob has stopped", lambda: "trade-bob-0" not in pods(cluster))
     until("the budget keeps the others", lambda: not may_evict(cluster, "trade-alice-0"))
 
     shell(block("tasks.bob=node recover"))
-    until("bob follows", lambda: '"state":"learner"' in http("https://127.0.0.1:7239/v1/status"))
-    bob = cluster.pods["trade-bob-0"]
-    assert bob.passes("node", "startupProbe") and bob.passes("node", "livenessProbe")
-    assert not bob.passes("node", "readinessProbe")
-    print(in_pod(cluster, *block("kubectl exec trade-bob-0").removeprefix("kubectl exec ").split(" -- ")))
-    until("all vote", lambda: in_pod(cluster, "trade-bob-0", "quorate status"))
-    assert "world" in in_pod(cluster, "trade-bob-0", "quorate --timeout 2m kv get hello")
+    wait_until_bob_follows(cluster)
+    probe(cluster, "trade-bob-0", "livenessProbe")
+    with pytest.raises(HTTPError, match="503"):
+        probe(cluster, "trade-bob-0", "readinessProbe")
+    assert not pods(cluster)["trade-bob-0"]["containerStatuses"][0]["ready"]
+    shell(block("kubectl exec trade-bob-0"))
+    until("all vote", lambda: in_pod("trade-bob-0", "quorate status"))
+    assert "world" in in_pod("trade-bob-0", "quorate --timeout 2m kv get hello")
 
 
 def test_the_proxy_serves_http_without_coord(cluster):
@@ -121,20 +170,21 @@ def test_the_proxy_serves_http_without_coord(cluster):
     assert url in shell("helm get notes trade")
 
     def ask(member, route, body, options=f"--user shop:{password}"):
-        to = f"--connect-to ::{cluster.pods[f'trade-{member}-0'].host.address}:"
+        to = f"--connect-to ::{address(cluster, f'trade-{member}-0')}:"
         return run("curl", "-sSf", *f"{to} {options}".split(), f"{url}/{route}", "--json", body)
 
-    until("the Service has four proxies", lambda: len(cluster.api.endpoints()["trade-proxy"]) == 4)
+    until("the Service has four proxies", lambda: len(cluster.endpoints()["trade-proxy"]) == 4)
     signed = ask("alice", "sign", '{"operations": [{"op": "put", "key": "a", "value": "b"}]}')
     assert json.loads(until("another submits", lambda: ask("bob", "submit", signed)))["outcome"] == "committed"
     with pytest.raises(Failed, match="error: 401"):
         ask("bob", "submit", signed, "")
 
-    Path("trade.yaml").write_text(block("members: {alice") + proxy + block("tlsSecret"))
+    Path("trade.yaml").write_text(four_members() + proxy + block("tlsSecret"))
     url = url.replace("http:", "https:")
     assert url in shell("helm upgrade trade $CHART -f trade.yaml")
     shell("kubectl wait statefulset --all --for jsonpath=.status.observedGeneration=3 --timeout 5m")
     shell(block("kubectl delete pod").replace("alice bob carol dave", "dave"))
+    probe(cluster, "trade-dave-0", "livenessProbe", "proxy")
     trusting = f"--user shop:{password} --cacert proxy-tls/ca.pem"
     certified = f"{trusting} --cert shop/tls.pem --key shop/tls-key.pem"
     assert json.loads(until("it reads", lambda: ask("dave", "get", '{"key": "a"}', certified)))["value"] == "b"
@@ -144,7 +194,7 @@ def test_the_proxy_serves_http_without_coord(cluster):
 
 def release(name, options=""):
     Path("one.yaml").write_text(block("loadBalancer").replace("alice", name))
-    Path("other.yaml").write_text(OTHER_VALUES.replace("alice", name))
+    Path("other.yaml").write_text(OTHER_VALUES.replace("alice", name) + SMALL)
     shell(f"helm upgrade --install {name} $CHART -f one.yaml -f other.yaml {options}")
 
 
@@ -155,8 +205,7 @@ def test_one_member_in_each_release(cluster):
     shell(block("kubectl create configmap"))
 
     release("alice")
-    alice = until("alice has a pod", lambda: cluster.pods.get("alice-alice-0"))
-    assert "Q0801" in until("alice refuses the empty volume", lambda: alice.last_words)
+    until("alice refuses the empty volume", lambda: "Q0801" in last_words(cluster))
 
     for name in MEMBERS:
         release(name, f"--set 'tasks.{name}=node init'")
@@ -164,9 +213,9 @@ def test_one_member_in_each_release(cluster):
     for name in MEMBERS:
         release(name)
     shell("kubectl wait pdb --all --for jsonpath=.status.currentHealthy=1 --timeout 5m")
-    assert "committed" in in_pod(cluster, "alice-alice-0", "quorate --timeout 2m kv put hello world")
+    assert "committed" in in_pod("alice-alice-0", "quorate --timeout 2m kv put hello world")
     assert not may_evict(cluster, "alice-alice-0")
-    assert 'event="started"' in cluster.pods["alice-alice-0"].containers["node"].log.read_text(), "env is applied"
+    assert 'event="started"' in run("kubectl", "logs", "alice-alice-0"), "env is applied"
     join(cluster)
 
 
@@ -175,15 +224,16 @@ def join(cluster):
     release("eve", "--set 'tasks.eve=node init --join'")
     shell("kubectl wait job/eve-eve-1 --for condition=Complete --timeout 5m")
     release("eve")
-    until("eve is alive", lambda: (eve := cluster.pods.get("eve-eve-0")) and eve.passes("node", "livenessProbe"))
-    request = in_pod(cluster, "eve-eve-0", "quorate -q member request --peer eve-eve-external.default.svc:7238")
+    wait_until_started("eve-eve-0")
+    probe(cluster, "eve-eve-0", "livenessProbe")
+    request = in_pod("eve-eve-0", "quorate -q member request --peer eve-eve-external.default.svc:7238")
     Path("request.toml").write_text(request)
 
-    network = cluster.api.network
-    image = replace(images.built("program"), user="0:0")
-    add = shlex.split("quorate member add request.toml --genesis genesis.toml --key operator.pem --timeout 2m")
-    operator = (network, network.host(), "operator", image, add, {}, [("/data", Path.cwd(), True)])
-    until("the operator has added eve", lambda: Container(*operator).output())
+    # The operator uses the cluster's names.
+    Path("resolv.conf").write_text(f"nameserver {GATEWAY}\nsearch cluster.local\noptions ndots:5\n")
+    add = """mount --bind resolv.conf /etc/resolv.conf
+        quorate member add request.toml --genesis genesis.toml --key operator.pem --timeout 2m"""
+    until("the operator has added eve", lambda: run("unshare", "--mount", "sh", "-ec", add))
     shell("kubectl wait pod/eve-eve-0 --for condition=Ready --timeout 5m")
 
 
@@ -192,7 +242,7 @@ def install(edit=str, values=""):
     # Short epochs make a recovery quick.
     shell("sed -i 's/checkpoint-every = 128/checkpoint-every = 8/' genesis.toml")
     shell(block("kubectl create configmap"))
-    Path("trade.yaml").write_text(block("members: {alice") + values)
+    Path("trade.yaml").write_text(four_members() + values)
     shell(edit(block("helm install")))
     quorate("kv put hello world")
 
@@ -220,7 +270,7 @@ def test_a_released_chart_is_upgraded_and_rolled_back(cluster, monkeypatch):
     assert "world" in quorate("kv get hello")
 
     before = identities("pvc")
-    Path("three.yaml").write_text(block("members: {alice").replace(", dave: {}", ""))
+    Path("three.yaml").write_text(four_members().replace(", dave: {}", ""))
     shell("helm upgrade trade $CHART -f three.yaml")
     assert shell("kubectl get pdb/trade -o jsonpath={.spec.minAvailable}") == "3", "the genesis lists four"
     assert identities("pvc") == before
@@ -230,7 +280,7 @@ def test_disasters(cluster):
     install()
     refuse_a_rollback()
     back_up()
-    restore()
+    restore(cluster)
     reopen(cluster)
 
 
@@ -245,7 +295,7 @@ def refuse_a_rollback():
 
 def back_up():
     # After the first runs, none may get in the way of the test.
-    Path("trade.yaml").write_text(block("members: {alice") + block("backup: {").replace("17 * * *", "0 0 29 2"))
+    Path("trade.yaml").write_text(four_members() + block("backup: {").replace("17 * * *", "0 0 29 2"))
     shell("helm upgrade trade $CHART -f trade.yaml --set 'backup.schedule=* * * * *'")
     shell("kubectl wait cronjob --all --for jsonpath=.status.lastSuccessfulTime --timeout 5m")
     shell("helm upgrade trade $CHART -f trade.yaml")
@@ -258,11 +308,11 @@ def back_up():
     quorate("verify /data --replay")
 
 
-def restore():
+def restore(cluster):
     delete, task = block("tasks.bob=node recover").split("\n", 1)
     for backup, preparation in [("/backups/bob", ""), ("/data/alice", block("tar -c -C saved"))]:
         shell(f"{delete}\n{preparation}" + task.replace("node recover", f"backup restore {backup}"))
-        until("bob follows", lambda: '"state":"learner"' in http("https://127.0.0.1:7239/v1/status"))
+        wait_until_bob_follows(cluster)
     shell(block("kubectl exec trade-bob-0"))
     until("all vote", lambda: quorate("status"))
 
@@ -279,11 +329,11 @@ def reopen(cluster):
     shell(block("# without tasks"))
     assert "later" in quorate("kv get hello")
     assert "committed" in quorate("kv put hello again")
-    assert len(list(cluster.api.network.directory.glob("*/data.~1~/SEALED"))) == 2
+    assert all("SEALED" in node.files(f"trade-{name}", "data.~1~") for name in ["alice", "bob"])
     shell(block("backup-now"))
 
     shell(f"helm rollback trade {revision}")
     assert "again" in quorate("kv get hello")
     shell(f"{delete}\n{task.replace('node recover', 'node init')}")
     refusal = "these keys have signed an opening"
-    until("init is refused", lambda: any(refusal in pod.last_words for pod in list(cluster.pods.values())))
+    until("init is refused", lambda: refusal in last_words(cluster))

@@ -1,1 +1,1 @@
-"""Tools for the tests, machines with systemd and Docker, and what stands in for a kubelet."""
+"""Tools for the tests, machines with systemd and Docker, and a cluster of Kubernetes."""

@@ -1,16 +1,24 @@
-"""A real etcd, kube-apiserver and kube-controller-manager, in the test's network."""
+"""A real etcd, kube-apiserver, kube-controller-manager, kube-scheduler and CoreDNS, in the test's network."""
 
 import json
 import os
 import secrets
-import subprocess
 
 from .network import GATEWAY
 from .tools import http, run, until
 
-URL = "https://127.0.0.1:6443"
+URL = f"https://{GATEWAY}:6443"
 DEFAULT = "/api/v1/namespaces/default"
-CONTROLLERS = "statefulset,job,cronjob,disruption,endpointslice,serviceaccount,garbagecollector,pvc-protection"
+SERVICES, PODS = "10.48.0.0/24", "10.49.0.0/24"
+# With the cache that kubeadm sets up.
+COREFILE = """. {{
+  kubernetes cluster.local {{
+    kubeconfig {kubeconfig} test
+    ttl 30
+  }}
+  cache 30
+}}
+"""
 
 
 class ControlPlane:
@@ -24,9 +32,9 @@ class ControlPlane:
         self._start(
             "kube-apiserver",
             "--etcd-servers=http://127.0.0.1:2379",
-            "--bind-address=127.0.0.1",
+            "--kubelet-preferred-address-types=InternalIP",
             f"--advertise-address={GATEWAY}",
-            "--service-cluster-ip-range=10.48.0.0/24",
+            f"--service-cluster-ip-range={SERVICES}",
             f"--cert-dir={files}",
             f"--token-auth-file={files}/tokens",
             f"--service-account-issuer={URL}",
@@ -38,19 +46,16 @@ class ControlPlane:
         run("kubectl", "config", "set-context", "test", "--cluster=test", "--user=test")
         run("kubectl", "config", "use-context", "test")
         until("the API server is ready", lambda: run("kubectl", "get", "--raw=/readyz"))
-        self._start(
-            "kube-controller-manager",
-            f"--kubeconfig={os.environ['KUBECONFIG']}",
-            f"--controllers={CONTROLLERS}",
-            "--secure-port=0",
-            "--leader-elect=false",
-        )
+        kubeconfig = os.environ["KUBECONFIG"]
+        for program in ["kube-controller-manager", "kube-scheduler"]:
+            self._start(program, f"--kubeconfig={kubeconfig}", "--secure-port=0", "--leader-elect=false")
+        (files / "Corefile").write_text(COREFILE.format(kubeconfig=kubeconfig))
+        self._start("coredns", f"-conf={files}/Corefile")
         until("the controllers run", lambda: self.ask(f"{DEFAULT}/serviceaccounts/default"))
         run("kubectl", "label", "namespace/default", "pod-security.kubernetes.io/enforce=restricted")
 
     def ask(self, path, method="GET", body=None):
-        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": kind}
+        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         return json.loads(http(URL + path, body and json.dumps(body), method=method, headers=headers))
 
     def endpoints(self):
@@ -62,6 +67,4 @@ class ControlPlane:
         return found
 
     def _start(self, *command):
-        with (self.network.directory / f"{command[0]}.log").open("w") as log:
-            process = self.network.cleanup.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
-        self.network.cleanup.callback(process.kill)
+        self.network.start(command[0], *command)

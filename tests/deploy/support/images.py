@@ -1,52 +1,53 @@
-"""Stands in for images, with programs of this machine."""
+"""Makes the disk that brings a node its images and the programs of Kubernetes."""
 
-import json
-import os
-import re
 import shutil
-from dataclasses import dataclass
-from functools import cache
+import subprocess
+from contextlib import ExitStack
+from pathlib import Path
 
-from .tools import DEPLOY, run
+from .docker import Engine
+from .machine import Machine
+from .network import Network
+from .tools import ROOT, TIME_LIMIT, run
 
-# The libraries of glibc and GCC, which distroless/cc has.
-DISTROLESS = re.compile(r"/(ld-linux[^/]*|lib(c|m|dl|rt|pthread|gcc_s)\.so[.\d]*)$")
-
-
-@dataclass
-class Image:
-    # Maps each path in the image to one on this machine.
-    files: dict
-    entrypoint: list
-    command: list
-    user: str
-    directory: str
-
-
-@cache
-def libraries(program):
-    return {path: path for path in re.findall(r"(/\S+) \(0x", run("ldd", program))}
+REGISTRY = "registry.example.com"
+# Unpacking takes long under emulation, so the same containerd does it outside.
+UNPACK = """
+containerd --root /var/lib/docker/containerd &> /dev/null &
+ctr --namespace k8s.io images import /images.tar
+kill $! && wait $!
+"""
 
 
-def installed(*names):
-    files = {}
-    for name in names:
-        files |= {f"/bin/{name}": shutil.which(name)} | libraries(shutil.which(name))
-    return files
+def save(engine: Engine, archive: Path) -> None:
+    """The program under test has the tags of this chart, of a released one, and of a test's own values."""
+    with engine.checkout() as terminal:
+        version = terminal("quorate --version").split()[1]
+        program = [f"{REGISTRY}/quorate:{tag}" for tag in (version, "0.2.0", "1")]
+        pause, shell = f"{REGISTRY}/pause:1", "debian:bookworm-slim"
+        terminal(f"""
+            docker build --quiet --file deploy/docker/Dockerfile --tag {" --tag ".join(program)} .
+            docker image inspect {shell} &> /dev/null || docker pull {shell}
+            printf 'FROM {shell}\\nENTRYPOINT ["sleep", "infinity"]' | docker build --quiet --tag {pause} -""")
+        with archive.open("wb") as file:
+            command = [*engine.prefix(), "docker", "save", *program, pause, shell]
+            subprocess.run(command, stdin=subprocess.DEVNULL, stdout=file, check=True, timeout=TIME_LIMIT)
+        terminal(f"docker image rm {' '.join(program)} {pause}")
 
 
-def built(target):
-    """The image that the Dockerfile describes in the stage `target`."""
-    stages = (DEPLOY / "docker/Dockerfile").read_text().split("\nFROM ")
-    [stage] = [stage for stage in stages if f" AS {target}\n" in stage]
-    said = dict(re.findall(r"^([A-Z]+) (.*)", stage, re.MULTILINE))
-    program = os.environ["QUORATE"]
-    files = {path: path for path in libraries(program) if DISTROLESS.search(path)}
-    files[re.search(r"/release/bin/quorate (\S+)", stage)[1]] = program
-    entrypoint, command = (json.loads(said.get(key, "[]")) for key in ("ENTRYPOINT", "CMD"))
-    return Image(files, entrypoint, command, said.get("USER", "0:0"), said.get("WORKDIR", "/"))
-
-
-def debian():
-    programs = "sh mkdir mv rm sleep sync tar"
-    return Image(installed(*programs.split()), [], [], "0:0", "/")
+def disk(engine: Engine, directory: Path) -> Path:
+    archive = directory / "images.tar"
+    save(engine, archive)
+    with ExitStack() as cleanup:
+        cleanup.callback(archive.unlink)
+        machine = Machine(Network(directory, cleanup), "images", f"{archive}:/images.tar")
+        machine.run(UNPACK)
+        files = machine.disk / "docker"
+        for program in [
+            shutil.which("kubelet"),
+            shutil.which("kube-proxy"),
+            ROOT / "tests/deploy/machine/node.sh",
+        ]:
+            shutil.copy(program, files)
+        run("mke2fs", "-q", "-t", "ext4", "-d", files, directory / "disk", "20G")
+    return directory / "disk"

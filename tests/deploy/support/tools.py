@@ -19,8 +19,8 @@ class Failed(Exception):
     """A program has exited with an error."""
 
 
-def run(*command, stdin=""):
-    done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TIME_LIMIT)
+def run(*command, stdin="", limit=TIME_LIMIT):
+    done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=limit)
     if done.returncode:
         raise Failed(f"exit code {done.returncode}\n{done.stdout}{done.stderr}")
     return done.stdout
