@@ -3,6 +3,7 @@
 use crate::identity::key_of;
 use crate::link::{CONNECTED, HANDSHAKE_TIMEOUT, serve};
 use crate::network::{NetworkEvent, REPLACED, Shared};
+use crate::socket::plain;
 use quinn::{Connection, Endpoint};
 use quorate_types::ReplicaId;
 use rustls::pki_types::CertificateDer;
@@ -34,7 +35,7 @@ pub(crate) async fn accept(endpoint: Endpoint, shared: Arc<Shared>) {
         };
         let shared = shared.clone();
         tokio::spawn(async move {
-            let address = crate::socket::plain(incoming.remote_address());
+            let address = plain(incoming.remote_address());
             let connected = tokio::time::timeout(HANDSHAKE_TIMEOUT, incoming).await;
             let reason = match connected {
                 Ok(Ok(connection)) => match member_of(&connection, &shared) {
@@ -77,7 +78,7 @@ async fn makes_way(shared: &Shared, peer: ReplicaId, new: &Connection) -> bool {
         old.close(1u8.into(), b"it was silent, and the member has dialled again");
         return true;
     }
-    let addresses = [old.remote_address(), new.remote_address()];
+    let addresses = [old.remote_address(), new.remote_address()].map(plain);
     if is_settled && addresses[0] != addresses[1] {
         new.close(REPLACED.into(), b"another node has the same keys");
         let _ = shared.events.send(NetworkEvent::Rivals { peer, addresses }).await;

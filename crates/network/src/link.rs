@@ -3,6 +3,7 @@
 
 use crate::network::{NetworkEvent, Shared, Stream, is_replaced};
 use crate::preface::{MAX_BYTES, Preface};
+use crate::socket::plain;
 use crate::traffic::measure;
 use bytes::Bytes;
 use quinn::{Connection, ConnectionError, RecvStream, SendStream};
@@ -34,7 +35,7 @@ pub(crate) async fn serve(
         Ok(Ok(preface)) => preface,
         Ok(Err(PrefaceError::Refused(reason))) => {
             connection.close(1u8.into(), reason.as_bytes());
-            let address = crate::socket::plain(connection.remote_address());
+            let address = plain(connection.remote_address());
             let _ = shared.events.send(NetworkEvent::Refused { address, reason: reason.clone() }).await;
             return Err(reason);
         }
@@ -50,11 +51,10 @@ pub(crate) async fn serve(
     };
     let competing = shared.replace_connection(peer, &connection)?;
     let up = NetworkEvent::PeerUp { peer, name: preface.name, version: preface.version };
-    if shared.events.send(up).await.is_err() {
-        return Ok("stopping".to_owned());
-    }
+    // Go on even if nobody listens: a link that is never removed would keep the socket open.
+    let _ = shared.events.send(up).await;
     if let Some(addresses) = competing {
-        let _ = shared.events.send(NetworkEvent::Rivals { peer, addresses }).await;
+        let _ = shared.events.send(NetworkEvent::Rivals { peer, addresses: addresses.map(plain) }).await;
     }
     let why = run_streams(&shared, peer, &connection).await;
     report_replaced(&shared, peer, &connection).await;

@@ -171,6 +171,17 @@ async fn frames_arrive_on_each_stream_and_again_after_a_restart() {
 
 /// The loopback interface allows very large packets. A link must discover this and send large
 /// messages in packets of more than 8,000 bytes.
+/// A node that stops, or ends an epoch, drops its events before it closes the endpoint.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_link_that_opens_while_the_node_stops_does_not_keep_the_port() {
+    let world = World::new();
+    let (stopping, _) = world.honest(1).await;
+    let (_other, mut events) = world.honest(0).await;
+    next(&mut events, up(1)).await;
+    stop(stopping).await;
+    world.honest(1).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_frames_travel_in_jumbo_packets() {
     let world = World::new();

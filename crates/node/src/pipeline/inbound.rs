@@ -10,7 +10,6 @@ use quorate_codec::{Caps, decode_message};
 use quorate_engine::{Event, is_useful};
 use quorate_network::{NetworkEvent, Stream};
 use quorate_types::{Message, Notice, ReplicaId};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::mpsc;
@@ -85,8 +84,7 @@ pub(crate) async fn run(
             }
             NetworkEvent::Rivals { peer, addresses } => {
                 let name = shared.member_name(peer);
-                let [one, other] = addresses
-                    .map(|address| SocketAddr::new(address.ip().to_canonical(), address.port()).to_string());
+                let [one, other] = addresses.map(|address| address.to_string());
                 if shared.peer_faults.compete(peer, vec![one.clone(), other.clone()], Instant::now()) {
                     tracing::warn!(
                         event = "two_nodes",
