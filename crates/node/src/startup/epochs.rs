@@ -11,8 +11,8 @@ use crate::config::FileConfig;
 use crate::error::NodeError;
 use crate::pipeline::shared::Shared;
 use crate::startup::identity::{Keys, LocalMember};
-use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{Tls, TlsFiles, causes, endpoint, handover_from, v1};
 use quorate_proof::TrustRoot;
@@ -22,6 +22,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -118,10 +119,12 @@ pub(super) async fn call<T, F: Future<Output = Result<Response<T>, Status>>>(
 
 /// Asks `gateway` for all handovers, starting from the newest epoch that `trust` knows. Stores new
 /// handovers durably, and returns whether there were any.
-async fn ask(gateway: &str, tls: &Tls, trust: &TrustRoot, directory: &Path) -> Result<bool, String> {
+async fn ask(gateway: &str, tls: Tls, trust: &TrustRoot, directory: &Path) -> Result<bool, String> {
     let request = v1::GetHandoversRequest { from_epoch: trust.members().epoch().get() };
     let ask = |mut api: LedgerClient<Channel>| async move { api.get_handovers(request).await };
-    let answer = call(gateway, tls, (OPEN_LIMIT, GATEWAY_TIMEOUT), ask).await?;
+    let answer = call(gateway, &tls, (OPEN_LIMIT, GATEWAY_TIMEOUT), ask).await;
+    let answer = answer
+        .inspect_err(|why| tracing::debug!(event = "gateway_silent", gateway, why, "{gateway}: {why}"))?;
     let handovers: Result<Vec<Handover>, _> = answer.handovers.iter().map(handover_from).collect();
     keep_valid(trust, &handovers.map_err(|error| error.to_string())?, directory)
 }
@@ -210,7 +213,7 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
                 if let Some(gateway) = turns.next(&gateways(), is_connected, Instant::now()).cloned() {
                     tls = files.read_again(&tls);
                     let tls = tls.clone();
-                    asked.push(async move { (gateway.clone(), ask(&gateway, &tls, trust, handovers).await) });
+                    asked.push(async move { (gateway.clone(), ask(&gateway, tls, trust, handovers).await) });
                 }
                 continue;
             }
@@ -232,8 +235,6 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
                 // again until a gateway has answered.
                 if failures == gateways().len() {
                     warn_of_silence(&gateway, &why);
-                } else {
-                    tracing::debug!(event = "gateway_silent", gateway, why, "{gateway}: {why}");
                 }
             }
         }
@@ -298,38 +299,65 @@ pub(crate) async fn look_before_leading(config: &FileConfig, keys: &Keys) {
                 .await;
             sleep(GATEWAY_TIMEOUT).await;
         };
+        let ask = |gateway| ask(gateway, tls(config), &trust, &directory);
         tokio::select! {
-            answer = ask_all(&gateways, config, &trust, &directory) => if answer != Ok(true) { return },
+            answer = ask_all(&gateways, 1, ask) => if answer != Ok(true) { return },
             () = given_up => return,
         }
         tracing::info!(event = "later_epoch", "another node proves that a later epoch has begun");
     }
 }
 
-/// Asks all gateways at once, until one proves that a later epoch has begun. Once one has answered, the others get
-/// [`GATEWAY_TIMEOUT`] more. If none answers, the error holds a gateway's address and the reason why it failed.
-async fn ask_all(
-    gateways: &[String],
-    config: &FileConfig,
-    trust: &TrustRoot,
-    directory: &Path,
-) -> Result<bool, (String, String)> {
-    let tls = &tls(config);
-    let ask = |gateway| async move { (gateway, ask(gateway, tls, trust, directory).await) };
-    let mut asked: FuturesUnordered<_> = gateways.iter().map(String::as_str).map(ask).collect();
-    let (mut answered, mut silent) = (None::<Instant>, None);
-    loop {
-        let left = answered.map_or(Duration::MAX, |at| GATEWAY_TIMEOUT.saturating_sub(at.elapsed()));
-        match timeout(left, asked.next()).await {
-            Ok(Some((_, Ok(true)))) => return Ok(true),
-            Ok(Some((_, Ok(false)))) => answered = answered.or(Some(Instant::now())),
-            Ok(Some((gateway, Err(why)))) => {
-                tracing::debug!(event = "gateway_silent", gateway, why, "{gateway}: {why}");
-                silent.get_or_insert((gateway.to_owned(), why));
+/// Asks all gateways at once, until one proves that a later epoch has begun. Once `weak` have answered, of which one is
+/// honest, the others get [`GATEWAY_TIMEOUT`] more. If none answers, the error holds a gateway's
+/// address and the reason why it failed.
+async fn ask_all<'g, F: Future<Output = Result<bool, String>>>(
+    gateways: &'g [String],
+    weak: usize,
+    ask: impl Fn(&'g str) -> F,
+) -> Result<bool, (&'g str, String)> {
+    let ask = |gateway: &'g String| ask(gateway).map(move |answer| (gateway.as_str(), answer));
+    let mut asked: FuturesUnordered<_> = gateways.iter().map(ask).collect();
+    let (mut answers, mut silent, mut enough) = (0, None, Box::pin(sleep(Duration::MAX)));
+    while let Some((gateway, answer)) = asked.by_ref().take_until(&mut enough).next().await {
+        match answer {
+            Ok(true) => return Ok(true),
+            Ok(false) => {
+                answers += 1;
+                if answers == weak {
+                    enough.set(sleep(GATEWAY_TIMEOUT));
+                }
             }
-            Ok(None) | Err(_) => return silent.filter(|_| answered.is_none()).map_or(Ok(false), Err),
+            Err(why) => _ = silent.get_or_insert((gateway, why)),
         }
     }
+    silent.filter(|_| answers == 0).map_or(Ok(false), Err)
+}
+
+/// Asks each gateway at its own pace, until one proves that a later epoch has begun.
+async fn keep_asking<'g, F: Future<Output = Result<bool, String>>>(
+    gateways: &'g [String],
+    ask: impl Fn(&'g str) -> F,
+) {
+    let ask = &ask;
+    let after =
+        |pause, gateway| sleep(pause).then(move |()| ask(gateway)).map(move |answer| (gateway, answer));
+    let mut asked: FuturesUnordered<_> =
+        gateways.iter().map(|gateway| after(Duration::ZERO, gateway)).collect();
+    let mut silent = BTreeSet::new();
+    while let Some((gateway, answer)) = asked.next().await {
+        match answer {
+            Ok(true) => return,
+            Ok(false) => _ = silent.remove(gateway),
+            Err(why) => {
+                if silent.insert(gateway) && gateways.iter().all(|other| silent.contains(other.as_str())) {
+                    warn_of_silence(gateway, &why);
+                }
+            }
+        }
+        asked.push(after(ASK_INTERVAL, gateway));
+    }
+    std::future::pending().await
 }
 
 /// Asks the gateways whether a later epoch has begun, and returns `true` if so. A node calls this
@@ -340,30 +368,18 @@ pub(crate) async fn catch_up(
     trust: &TrustRoot,
     is_joining: bool,
 ) -> Result<bool, NodeError> {
-    let directory = handovers_at(config)?;
+    let (directory, gateways) = (&handovers_at(config)?, gateways(config, trust));
+    let ask = |gateway| ask(gateway, tls(config), trust, directory);
     if is_joining {
         tracing::info!(
             event = "waiting_to_join",
             "this node is not a member yet: it asks the client APIs of other nodes until the members have admitted it"
         );
+        keep_asking(&gateways, ask).await;
+        return Ok(true);
     }
-    let mut was_silent = false;
-    loop {
-        match ask_all(&gateways(config, trust), config, trust, &directory).await {
-            Ok(true) => return Ok(true),
-            Ok(false) => was_silent = false,
-            Err((gateway, why)) => {
-                if !was_silent {
-                    warn_of_silence(&gateway, &why);
-                }
-                was_silent = true;
-            }
-        }
-        if !is_joining {
-            return Ok(false);
-        }
-        sleep(ASK_INTERVAL).await;
-    }
+    let answer = ask_all(&gateways, trust.members().quorums().weak(), ask).await;
+    Ok(answer.inspect_err(|(gateway, why)| warn_of_silence(gateway, why)) == Ok(true))
 }
 
 #[cfg(test)]

@@ -80,3 +80,34 @@ fn a_connected_node_asks_every_other_gateway_and_never_itself() {
         .collect();
     assert_eq!(asked, gateways);
 }
+
+/// Gateways that answer as their names say. The slow ones need longer than [`GATEWAY_TIMEOUT`] to connect.
+async fn answer_of(gateway: &str) -> Result<bool, String> {
+    let (seconds, answer) = match gateway {
+        "quick, no news" => (0, Ok(false)),
+        "slow, news" => (6, Ok(true)),
+        _ => (OPEN_LIMIT.as_secs(), Err("no answer".to_owned())),
+    };
+    sleep(Duration::from_secs(seconds)).await;
+    answer
+}
+
+#[tokio::test(start_paused = true)]
+async fn quick_gateways_hide_no_later_epoch() {
+    let gateways = ["quick, no news", "slow, news", "off"].map(str::to_owned);
+    assert_eq!(ask_all(&gateways, 2, answer_of).await, Ok(true));
+    let gateways = ["quick, no news", "quick, no news", "slow, news", "off"].map(str::to_owned);
+    assert!(timeout(SLOW_LOOKUP, keep_asking(&gateways, answer_of)).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_machine_that_is_off_delays_no_answer() {
+    let gateways = ["quick, no news", "quick, no news", "off"].map(str::to_owned);
+    assert_eq!(timeout(2 * GATEWAY_TIMEOUT, ask_all(&gateways, 2, answer_of)).await, Ok(Ok(false)));
+    assert_eq!(ask_all(&gateways[2..], 2, answer_of).await, Err(("off", "no answer".to_owned())));
+
+    let admitted = tokio::time::Instant::now() + ASK_INTERVAL * 3;
+    let ask =
+        |gateway| answer_of(gateway).map(|answer| answer.map(|_| tokio::time::Instant::now() > admitted));
+    assert!(timeout(ASK_INTERVAL * 5, keep_asking(&gateways, ask)).await.is_ok());
+}
