@@ -93,3 +93,13 @@ fn slips_are_refused_and_change_nothing() {
     }
     assert_eq!(read_to_string(place.path("a/vote.pem")).unwrap(), key);
 }
+
+#[test]
+fn a_card_of_format_1_keeps_its_checksum() {
+    let place = Place::new();
+    write(place.path("alice.toml"), include_str!("../../ledgers/cards/format-1.toml")).unwrap();
+    assert_eq!(
+        json(&place, "setup trust alice.toml")["checksum"],
+        "33845d36d4072099b00d4293d014ef13ed1d232bd40e5941c4730392422fff40"
+    );
+}
