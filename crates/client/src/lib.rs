@@ -166,3 +166,7 @@ pub type FoundBlock = VerifiedBlock;
 /// The old name of [`Freshness`].
 #[deprecated(note = "renamed to `Freshness`")]
 pub type NewEnough = Freshness;
+
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

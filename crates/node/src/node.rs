@@ -31,6 +31,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
@@ -215,7 +216,7 @@ async fn outside(
         return epochs::catch_up(config, &trust, false).await;
     }
     let failed = |error| NodeError::Listen(config.api.listen, error);
-    let listener = accepting(socket.listener).map_err(failed)?;
+    let listener = TcpListener::from_std(socket.listener).map_err(failed)?;
     let _announced = Announcement::new(&config.node.dir, listener.local_addr().map_err(failed)?);
     let routes = waiting::routes(Waiting::new(config.clone(), trust.clone(), store.id, keys.vote_keys()));
     // The server ends when `_serving` is dropped.
@@ -227,11 +228,6 @@ async fn outside(
         caught_up = epochs::catch_up(config, &trust, true) => caught_up,
         never = certificate::run_outside(socket.tls, config) => match never {},
     }
-}
-
-fn accepting(listener: std::net::TcpListener) -> std::io::Result<tokio::net::TcpListener> {
-    listener.set_nonblocking(true)?;
-    tokio::net::TcpListener::from_std(listener)
 }
 
 /// The operator has stopped the node.
@@ -338,7 +334,8 @@ fn start(
         tracing::warn!(event = "crash_only", "crash-only cluster: {}", members.quorums().explain());
     }
     let ApiSocket { listener, tls, log } = socket;
-    let listener = accepting(listener).map_err(|error| NodeError::Listen(config.api.listen, error))?;
+    let listener =
+        TcpListener::from_std(listener).map_err(|error| NodeError::Listen(config.api.listen, error))?;
     let api = listener.local_addr().map_err(|error| NodeError::Listen(config.api.listen, error))?;
     if tls.is_none() && !api.ip().is_loopback() {
         tracing::warn!(event = "plain_api", "the client API listens on {api} without TLS");

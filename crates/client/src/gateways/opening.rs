@@ -5,11 +5,12 @@
 //! timeout has passed once.
 
 use crate::link::{NO_ADDRESS, NO_ANSWER};
+use crate::lock;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -201,10 +202,6 @@ impl<T: Send + 'static> Opening<T> {
             _ = timeout(self.patience_left().saturating_sub(limit), may_begin) => None,
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Begins an attempt every [`ATTEMPT_EVERY`], and returns the result of the first that ends.

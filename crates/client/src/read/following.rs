@@ -10,12 +10,13 @@ use super::blocks::BlockReader;
 use super::feed::Position;
 use crate::error::ClientError;
 use crate::gateways::Pool;
+use crate::lock;
 use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::{BoxStream, unfold};
 use futures_util::{FutureExt, StreamExt};
 use quorate_types::TransactionResult;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::Notify;
 
 /// A follower remembers this many bytes of blocks, and always the last block.
@@ -45,10 +46,6 @@ struct Follower {
     next: u64,
     /// The read of block `next`, once a stream has asked for it.
     step: Option<Step>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Followers {

@@ -4,6 +4,7 @@
 //! back. So when they disagree about a leap, the earlier one counts.
 
 use crate::pipeline::channel::lock;
+use crate::pipeline::rules::has_feature;
 use quorate_system::wall_ms;
 use quorate_types::LedgerTime;
 use std::sync::{Condvar, Mutex};
@@ -24,7 +25,7 @@ const BEHIND_MS: u64 = 120_000;
 const START_WAIT: Duration = Duration::from_secs(5);
 
 pub(crate) fn is_understood_by(version: &str) -> bool {
-    version.split(' ').next().is_some_and(|release| release.contains(FEATURE))
+    has_feature(version, FEATURE)
 }
 
 /// The frame with which a standby tells its clock.

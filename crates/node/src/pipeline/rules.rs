@@ -34,6 +34,11 @@ pub(crate) fn version_text(application: &str) -> String {
     }
 }
 
+/// Whether a peer's version text announces `feature`.
+pub(crate) fn has_feature(version: &str, feature: &str) -> bool {
+    version.split(' ').next().is_some_and(|release| release.contains(feature))
+}
+
 /// The newest rules that a peer's program knows, according to the version text that the peer sent.
 fn versions_in(text: &str) -> Versions {
     let mut parts = text.splitn(3, ' ').skip(1);

@@ -4,6 +4,7 @@
 //! peers. A faulty one can only lie about itself.
 
 use crate::pipeline::channel::lock;
+use crate::pipeline::rules::has_feature;
 use crate::pipeline::shared::{Published, Shared};
 use quorate_network::{Network, Stream};
 use quorate_pbft::Phase;
@@ -36,7 +37,7 @@ pub(crate) struct Voters {
 impl Voters {
     pub(crate) fn connected(&self, peer: ReplicaId, version: &str) {
         self.disconnected(peer);
-        if version.split(' ').next().is_some_and(|release| release.contains(FEATURE)) {
+        if has_feature(version, FEATURE) {
             lock(&self.abstains).insert(peer, false);
             self.news.notify_one();
         }

@@ -50,16 +50,13 @@ pub(super) struct Card {
 
 impl Card {
     fn read(path: &Path) -> Result<Self> {
-        Self::parse(path, &text_files::read(path)?)
+        // A parser's error would quote the line, which in another file may be a secret.
+        let table = toml::from_str(&text_files::read(path)?);
+        Self::of(path, table.map_err(|error| no_card(path, error.message().to_owned()))?)
     }
 
-    fn parse(path: &Path, text: &str) -> Result<Self> {
-        let refused = |why: String| {
-            Failure::input(format!("{} is not a member's card", path.display()), why)
-                .only_fix("use the file that quorate setup keys has written to the folder cards; have it sent as an attachment")
-        };
-        // A parser's error would quote the line, which in another file may be a secret.
-        let table: toml::Table = toml::from_str(text).map_err(|error| refused(error.message().to_owned()))?;
+    fn of(path: &Path, table: toml::Table) -> Result<Self> {
+        let refused = |why: String| no_card(path, why);
         if let Some(format @ 2..) = table.get("card").and_then(toml::Value::as_integer) {
             return Err(refused(format!("it has the format {format}, which needs a newer program")));
         }
@@ -74,7 +71,7 @@ impl Card {
         };
         Ok(Self {
             member: member_of(path, file.member, &file.address, "https")?,
-            client: named(format!("{}-app", file.organisation), &file.client)?,
+            client: named(client_name(&file.organisation), &file.client)?,
             operator: named(file.organisation, &file.operator)?,
             authority: certificates_in(&file.authority)
                 .map_err(|why| refused(format!("its authority is unusable: {why}")))?,
@@ -84,8 +81,20 @@ impl Card {
     /// The card in the file at `path`, if the file is meant to be one.
     pub(super) fn in_file(path: &Path) -> Option<Result<Self>> {
         let text = path.is_file().then(|| text_files::read(path).ok())??;
-        toml::from_str::<toml::Table>(&text).ok()?.contains_key("card").then(|| Self::parse(path, &text))
+        let table: toml::Table = toml::from_str(&text).ok()?;
+        table.contains_key("card").then(|| Self::of(path, table))
     }
+}
+
+fn no_card(path: &Path, why: String) -> Failure {
+    Failure::input(format!("{} is not a member's card", path.display()), why).only_fix(
+        "use the file that quorate setup keys has written to the folder cards; have it sent as an attachment",
+    )
+}
+
+/// The name of an organisation's first client.
+pub(super) fn client_name(organisation: &str) -> String {
+    format!("{organisation}-app")
 }
 
 /// The certificates in `text`, written anew in PEM. Nothing else in it, such as a key, may reach a card or `trust.pem`.

@@ -1,6 +1,6 @@
 //! `quorate setup`: makes the files with which an organisation founds or joins a ledger.
 
-use super::card::{Card, CardFile, Cards, certificates_in};
+use super::card::{Card, CardFile, Cards, certificates_in, client_name};
 use super::key::{agent, new_key, new_member};
 use super::tls::{self, NodeCertificate};
 use crate::context::Context;
@@ -64,7 +64,7 @@ fn keys(context: &Context, options: &Keys) -> Result {
     let Keys { member: name, host, port, .. } = options;
     let organisation =
         &options.organisation.clone().or_else(|| known_organisation(context)).unwrap_or_else(|| name.clone());
-    [name, organisation, &format!("{organisation}-app")].into_iter().try_for_each(|name| check_new(name))?;
+    [name, organisation, &client_name(organisation)].into_iter().try_for_each(|name| check_new(name))?;
     let (dir, card) = (Path::new(name), Path::new("cards").join(format!("{name}.toml")));
     if dir.file_name() != Some(dir.as_os_str()) || name == "cards" {
         return Err(Failure::input(

@@ -7,12 +7,13 @@ mod old_entries;
 mod own_blocks;
 
 use super::gap::{Gap, Progress};
-use super::wire::{Ask, FEATURE, Frame, PIECE_BYTES, Subject, has_feature};
+use super::wire::{Ask, FEATURE, Frame, PIECE_BYTES, Subject};
 use super::{BYTES_PER_SECOND, Mail};
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::channel::{Sender, lock};
 use crate::pipeline::disk_space::free_bytes;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput};
+use crate::pipeline::rules::has_feature;
 use crate::pipeline::shared::Shared;
 use quorate_crypto::header_hash;
 use quorate_network::Network;

@@ -25,10 +25,6 @@ const SUMMARY_TAG: &[u8] = b"SUM?";
 const ROWS_TAG: &[u8] = b"ROW?";
 const PIECE_TAG: &[u8] = b"OLD!";
 
-pub(super) fn has_feature(version: &str, feature: &str) -> bool {
-    version.split(' ').next().is_some_and(|release| release.contains(feature))
-}
-
 /// What a replica asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Subject {
@@ -123,7 +119,7 @@ pub(crate) fn fuzz(bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pipeline::rules::version_text;
+    use crate::pipeline::rules::{has_feature, version_text};
     use quorate_types::{Message, limits, operation};
 
     #[test]

@@ -1,6 +1,7 @@
 //! The frames with which replicas ask each other for READ-MARKs. They share the stream of votes
 //! with the protocol's messages, and begin with a tag that no message has.
 
+use crate::pipeline::rules::has_feature;
 use quorate_proof::Nonce;
 use quorate_types::{Seq, Signature};
 
@@ -12,7 +13,7 @@ const ASK_TAG: &[u8; 4] = b"MRK?";
 const MARK_TAG: &[u8; 4] = b"MRK!";
 
 pub(super) fn is_understood_by(version: &str) -> bool {
-    version.split(' ').next().is_some_and(|release| release.contains(FEATURE))
+    has_feature(version, FEATURE)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
