@@ -73,6 +73,8 @@ fn seeds_with_past_defects_pass() {
         70_000_418,        // A replica that has lost votes still sends an old VIEW-CHANGE.
         72_000_511,        // After a power loss, no timer runs for a prepared request.
         1_795_730_757_147, // Small batches skip the oldest request in one view after another.
+        // A start takes the files for damaged that pruning has removed to make room.
+        179_912_360_800_193,
     ];
     parallel::map(&seeds, |seed| must_pass(*seed));
 }

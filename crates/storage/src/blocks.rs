@@ -55,7 +55,7 @@ pub use kept::KeptBlocks;
 pub use mending::{Mended, mend};
 pub use old::{Keeper, OldBlock, Wanted};
 pub use places::remove_places;
-pub(crate) use places::{check_places, remove_places_from};
+pub(crate) use places::{lacks_places, remove_places_from};
 pub(crate) use salvage::{Known, salvage};
 pub(crate) use survey::Survey;
 

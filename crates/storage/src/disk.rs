@@ -103,6 +103,11 @@ pub trait Disk {
     }
 }
 
+/// Whether `error` says that the disk has no room.
+pub(crate) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 /// Replaces a file atomically and durably.
 ///
 /// The content is synced under another name first, so the file `name` is never incomplete. If the

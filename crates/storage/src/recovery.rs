@@ -6,8 +6,8 @@ mod epoch;
 mod ledger;
 mod takeover;
 
-use crate::blocks::{BlockStore, Disputed, Known, check_places, salvage};
-use crate::disk::Disk;
+use crate::blocks::{BlockStore, Disputed, Known, lacks_places, salvage};
+use crate::disk::{Disk, is_full};
 use crate::log::LogError;
 use crate::state::{StateStore, is_damage};
 use crate::steps::proof_of_state;
@@ -124,14 +124,21 @@ pub fn open_blocks<D: Disk>(
     let durable = if was_fetched(records, opening, position) { local } else { local.max(position) };
     let open = |durable| disk().and_then(|disk| BlockStore::open_with(disk, ledger, file_bytes, durable));
     let proof = store.proof().filter(|proof| proof.header.height == position);
-    let opened = check_places(&mut disk()?, ledger).and_then(|()| open(durable));
+    let salvage = || {
+        let of_state = store.stored().map(|(state, _)| (state.height, state.header_hash));
+        let of_log = epoch::local_certificate(records).map(|local| (local.height, local.header));
+        let hash = of_state.into_iter().chain(of_log).find(|(height, _)| *height == durable);
+        let known = Known { durable, hash: hash.map(|(_, hash)| hash), proof: proof.as_ref() };
+        salvage(&mut disk()?, ledger, &known)
+    };
+    let opened = lacks_places(&mut disk()?, ledger).and_then(|lacks| match lacks.then(salvage) {
+        // This salvage only saves time, and a node with a full disk must start in order to prune.
+        Some(Err(error)) if !is_full(&error) => Err(error),
+        _ => open(durable),
+    });
     let (mut blocks, aside) = match opened {
         Err(damage) if damage.kind() == std::io::ErrorKind::InvalidData => {
-            let of_state = store.stored().map(|(state, _)| (state.height, state.header_hash));
-            let of_log = epoch::local_certificate(records).map(|local| (local.height, local.header));
-            let hash = of_state.into_iter().chain(of_log).find(|(height, _)| *height == durable);
-            let known = Known { durable, hash: hash.map(|(_, hash)| hash), proof: proof.as_ref() };
-            let salvaged = salvage(&mut disk()?, ledger, &known).and_then(|()| open(durable));
+            let salvaged = salvage().and_then(|()| open(durable));
             (salvaged.map_err(RecoveryError::of_blocks)?, Opened::Damaged(damage.to_string()))
         }
         opened => (opened?, Opened::Intact),

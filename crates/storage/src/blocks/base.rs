@@ -3,7 +3,7 @@
 //! removes any block file.
 
 use super::{places, small_file};
-use crate::disk::Disk;
+use crate::disk::{Disk, is_full};
 use bincode::{Decode, Encode};
 use quorate_types::{BlockCertificate, Header, LedgerId, Seq};
 use std::io;
@@ -49,7 +49,7 @@ pub(super) fn write_base<D: Disk>(disk: &mut D, ledger: LedgerId, base: &Base) -
 /// files of the blocks that `base` prunes. If a crash follows, the next start rebuilds them.
 pub(super) fn write_base_making_room<D: Disk>(disk: &mut D, ledger: LedgerId, base: &Base) -> io::Result<()> {
     match write_base(disk, ledger, base) {
-        Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
+        Err(error) if is_full(&error) => {
             places::remove(disk, |file| file < base.first_file)?;
             disk.sync_directory()?;
             write_base(disk, ledger, base)

@@ -209,14 +209,19 @@ pub(crate) fn remove_places_from<D: Disk>(disk: &mut D, ledger: LedgerId, height
     remove(disk, |file| Some(file) > last_older)
 }
 
-/// Reports a `*.places` file that is damaged or missing although a later block file is sealed. Opening
-/// the store would scan all those later files, while a salvage scans only one.
-pub(crate) fn check_places<D: Disk>(disk: &mut D, ledger: LedgerId) -> io::Result<()> {
+/// Whether a `*.places` file is missing although a later block file is sealed. Opening the store would
+/// scan all those later files, while a salvage scans only one. Such a gap is no damage: pruning, mending
+/// and disputes remove these files, and may be interrupted.
+///
+/// # Errors
+/// If the disk fails, and `InvalidData` if that file exists, but is damaged.
+pub(crate) fn lacks_places<D: Disk>(disk: &mut D, ledger: LedgerId) -> io::Result<bool> {
     let is_sealed = |file: &u64| Head::read(disk, ledger, *file).is_some();
     let first = super::oldest_kept(&super::read_base(disk, ledger)?);
     let mut later = numbers_on(disk)?.into_iter().filter(|file| *file >= first).skip_while(is_sealed);
-    let Some(lost) = later.next().filter(|_| later.any(|file| is_sealed(&file))) else { return Ok(()) };
+    let Some(lost) = later.next().filter(|_| later.any(|file| is_sealed(&file))) else { return Ok(false) };
     disk.sync_directory()?;
     super::draft::finish(disk)?;
-    Err(small_file::damaged(&name_of(lost)))
+    let name = name_of(lost);
+    if disk.list()?.contains(&name) { Err(small_file::damaged(&name)) } else { Ok(true) }
 }

@@ -204,6 +204,42 @@ fn d8_a_damaged_places_file_costs_a_start_only_its_own_block_file() {
 }
 
 #[test]
+fn d8_a_missing_places_file_is_no_damage_and_costs_only_its_own_block_file() {
+    let mut replica = Replica::new(4, false);
+    replica.disks.blocks.remove("0000000000000001.places").unwrap();
+    replica.disks.blocks.make_unreadable("0000000000000002.blk", 60);
+    let (OpenedLedger { blocks, opened, .. }, _) = replica.start().unwrap();
+    assert_eq!((opened, blocks.damaged_files()), (Opened::Intact, vec![]));
+    assert!(blocks.block(Seq::new(1)).unwrap().is_some());
+}
+
+#[test]
+fn d3_a_crash_while_a_full_disk_is_pruned_leaves_no_damage() {
+    let original = Replica::new(4, false);
+    let prune = |failure: Option<u64>| {
+        let replica = original.fork();
+        let (mut blocks, disk) = (replica.start().unwrap().0.blocks, replica.disks.blocks.clone());
+        let before = disk.operations();
+        disk.limit(disk.used());
+        failure.inspect(|at| disk.fail_at(before + at));
+        drop(blocks.prune(Seq::new(8)));
+        for is_still_full in [false, true] {
+            replica.after_any_cut(|cut| {
+                let disk = &cut.disks.blocks;
+                disk.limit(if is_still_full { disk.used() } else { usize::MAX });
+                assert_eq!(cut.start().unwrap().0.opened, Opened::Intact, "{failure:?}");
+            });
+        }
+        (disk.operations() - before, disk.list().unwrap())
+    };
+    let (operations, names) = prune(None);
+    assert!(!names.contains(&"0000000000000001.places".to_owned()), "the store has made no room");
+    for at in 0..operations {
+        prune(Some(at));
+    }
+}
+
+#[test]
 fn d4_the_repair_of_a_pruned_replica_can_be_interrupted_at_any_operation() {
     for killed in Replica::new(4, true).damaged()[0].interrupted() {
         killed.after_any_cut(is_ready_to_fetch);
