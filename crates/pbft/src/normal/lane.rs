@@ -8,7 +8,7 @@ use crate::normal::weight::{Weight, crossing_time};
 use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::timers::Timer;
-use quorate_crypto::Signer;
+use quorate_crypto::{HashedTransaction, Signer};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Message, Monotonic, Now, PublicKey, ReplicaId, Seq, SignedTransaction, limits};
 use std::time::Duration;
@@ -165,6 +165,8 @@ impl<S: Signer> Replica<S> {
                 self.forward(peer, plea.iter().map(|request| request.signed().clone()).collect(), out);
             }
         }
+        let plea = Vec::from_iter(plea.into_iter().map(HashedTransaction::id));
+        self.pool.note_plea(&plea, committed, self.late_after());
     }
 
     pub(crate) fn resend_lane(&mut self, to: ReplicaId, now: Now, out: &mut Outbox) {

@@ -61,6 +61,8 @@ struct Request {
 struct Timed {
     /// Its key in `Flow::timed`: when it left the waiting room, and a number for its order.
     key: Option<(Monotonic, u64)>,
+    /// When it first was in a plea beside a late request.
+    pleaded: Option<Monotonic>,
     /// The slot with which its credit comes back.
     slot: Option<Seq>,
 }
@@ -76,7 +78,7 @@ pub(crate) struct Flow {
     pub(crate) pace: Credit<()>,
     /// The own requests that the last input removed without an outcome.
     pub(crate) dropped: Vec<HashedTransaction>,
-    /// Since when the oldest of them was timed.
+    /// Since when the oldest of them was timed, or pleaded with.
     pub(crate) lost: Option<Monotonic>,
     /// How long the last executed request was under way.
     pub(crate) last_wait: Duration,
@@ -312,8 +314,10 @@ impl RequestPool {
 
     /// Removes a request that has no outcome.
     fn drop_request(&mut self, id: &TransactionId, kept: Seq) {
-        let since = self.requests.get_mut(id).and_then(|request| self.flow.stop_timing(request));
-        self.flow.lost = self.flow.lost.into_iter().chain(since).min();
+        if let Some(request) = self.requests.get_mut(id) {
+            let timed = self.flow.stop_timing(request);
+            self.flow.lost = [self.flow.lost, timed, request.timed.pleaded].into_iter().flatten().min();
+        }
         self.dequeue(id, None);
         let own = self.forget(id, kept);
         self.flow.dropped.extend(own);
@@ -372,6 +376,7 @@ impl RequestPool {
         for id in std::mem::take(&mut self.flow.timed).into_values() {
             self.requests.entry(id).and_modify(|request| request.timed = Timed::default());
         }
+        self.requests.values_mut().for_each(|request| request.timed.pleaded = None);
         self.flow.credit.restart(committed);
         self.flow.pace.restart(committed);
         left

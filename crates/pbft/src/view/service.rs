@@ -101,6 +101,10 @@ impl<S: Signer> Replica<S> {
         self.service.begin_view();
     }
 
+    pub(crate) fn late_after(&self) -> Duration {
+        self.units(LATE)
+    }
+
     /// How long a request must have been timed before this replica pleads with it, and how long a large one. That may
     /// wait for a large one of each member, and copies would fill the links. `None` if this replica judges no view.
     pub(crate) fn pleads_after(&self, now: Monotonic) -> Option<[Duration; 2]> {
@@ -142,7 +146,7 @@ impl<S: Signer> Replica<S> {
         }
         let (at, patience) = (now.monotonic, patience(&self.config.parameters));
         let (late, after_loss, ceiling) =
-            (self.units(LATE), self.units(AFTER_LOSS), patience + self.units(1));
+            (self.late_after(), self.units(AFTER_LOSS), patience + self.units(1));
         let began = *self.service.began.get_or_insert(at);
         let late_at = |since: Monotonic| since.max(began).plus(late);
         // Until a slot is committed here, the quorum may have executed another batch in it.

@@ -75,4 +75,17 @@ impl RequestPool {
         let others = floor.into_iter().filter(|one| leader.is_none_or(|leader| leader.id() != one.id()));
         leader.into_iter().chain(others).collect()
     }
+
+    /// Notes the requests of a plea, if some request has been timed for `late`. A primary that sits on the credit
+    /// could otherwise let one after another expire before its clock shows it late.
+    pub(crate) fn note_plea(&mut self, plea: &[TransactionId], committed: Seq, late: Duration) {
+        if self.late(committed, late).next().is_none() {
+            return;
+        }
+        for id in plea {
+            if let Some(request) = self.requests.get_mut(id) {
+                request.timed.pleaded.get_or_insert(self.flow.now);
+            }
+        }
+    }
 }

@@ -239,3 +239,26 @@ fn v14_keys_take_turns_in_a_plea_even_from_the_waiting_room() {
     assert_eq!(plea(&pool, 2, 3), [(2, 0), (3, 0), (2, 1)], "the large request is too young");
     assert_eq!(plea(&pool, 1, 3), [(1, 0), (3, 0), (2, 0), (2, 1)]);
 }
+
+#[test]
+fn v14_a_request_that_expires_in_the_waiting_room_is_lost_since_its_plea() {
+    let second = Duration::from_secs(1);
+    let lost = |late: Duration, new_view: bool| {
+        let (mut pool, small) = (RequestPool::default(), request(2, 0, 1));
+        submit(&mut pool, request(1, 0, 100_000)).unwrap();
+        hand_over(&mut pool);
+        submit(&mut pool, small.clone()).unwrap();
+        for seconds in [1, 2] {
+            pool.begin_input(NOW.plus(seconds * second));
+            pool.note_plea(&[small.id()], Seq::ZERO, late);
+        }
+        if new_view {
+            pool.begin_view(Seq::ZERO);
+        }
+        pool.drop_request(&small.id(), Seq::ZERO);
+        pool.flow.lost
+    };
+    assert_eq!(lost(second, false), Some(NOW.plus(second)));
+    assert_eq!(lost(3 * second, false), None, "nothing was late");
+    assert_eq!(lost(second, true), None, "the new primary owes nothing yet");
+}
