@@ -192,7 +192,7 @@ impl<'p> Judge<'p> {
         let term = &mut self.term;
         term.late_ms =
             if wait > late { term.late_ms + STEP_MS } else { term.late_ms.saturating_sub(STEP_MS / 10) };
-        term.stale_ms = if lag > 8 * self.unit { term.stale_ms + STEP_MS } else { 0 };
+        term.stale_ms = if lag > 9 * self.unit { term.stale_ms + STEP_MS } else { 0 };
         self.measure(Harm::Wait, wait, self.patience + late);
         self.measure(Harm::LateShare, self.term.late_ms, self.patience);
         self.measure(Harm::LedgerTime, self.term.stale_ms, self.patience);
