@@ -1,12 +1,12 @@
 //! Holds a run to the table in `docs/concepts/security-model.md`. The limits come from the ledger's settings
-//! alone, and the measures from what clients see: their answers, and each gateway's view and ledger time.
+//! alone, and the measures from what clients see: their answers, and each gateway's view, height and ledger time.
 
 use super::plan::{Plan, Tactic};
 use super::{STEP_MS, now_ms};
 use crate::Cluster;
 use crate::replica::EPOCH_MS;
-use quorate_types::{ReplicaId, View};
-use std::collections::BTreeMap;
+use quorate_types::{ReplicaId, Seq, View};
+use std::collections::{BTreeMap, VecDeque};
 
 /// A run lasts at most this many units.
 const HORIZON: u64 = 120;
@@ -89,6 +89,10 @@ pub(super) struct Judge<'p> {
     began: u64,
     now: u64,
     term: Term,
+    /// The ledger's height at each step of the last unit in which a view ran.
+    heights: VecDeque<Seq>,
+    /// The correct members that have not reached the first of those.
+    behind: Vec<ReplicaId>,
     /// When a harm last rose.
     rose: u64,
     has_lost: bool,
@@ -111,6 +115,8 @@ impl<'p> Judge<'p> {
             began: now,
             now,
             term: Term::new(View::ZERO, now),
+            heights: VecDeque::new(),
+            behind: Vec::new(),
             rose: now,
             has_lost: false,
             verdict: Verdict::default(),
@@ -137,6 +143,7 @@ impl<'p> Judge<'p> {
 
         if let Some(view) = self.running_view(cluster) {
             self.follow(cluster, view);
+            self.look_at_heights(cluster);
             self.look_at_term(cluster, wait.min(self.now - self.term.began));
             let is_served = self.now >= self.term.began + 2 * self.unit && wait < self.unit;
             self.has_lost = is_served && self.is_correct(cluster, view) && self.plan.faulty.contains(&0);
@@ -169,12 +176,14 @@ impl<'p> Judge<'p> {
     }
 
     /// Judges the views that have ended before `view`. A correct primary falls only to a signed VIEW-CHANGE,
-    /// and only after the cap (V13).
+    /// and only after the cap (V13). But a member that was kept behind may be unable to begin its view in time (V7).
     fn follow(&mut self, cluster: &Cluster, view: View) {
         let may_fall = self.plan.moves().any(|one| one.tactic == Tactic::Leave);
+        let last_run = self.term.view;
         while self.term.view < view {
             let (ended, lasted) = (self.term.view, self.now - self.term.began);
-            if self.is_correct(cluster, ended) {
+            let is_passed_over = ended > last_run && self.behind.contains(&cluster.members().primary(ended));
+            if self.is_correct(cluster, ended) && !is_passed_over {
                 let early = 100 * self.plan.view_timeout_max_ms / (lasted + self.unit / 4);
                 let percent = if may_fall { early } else { BEYOND };
                 self.verdict.note(Harm::Deposal, percent, || format!("view {ended} lasted {lasted} ms"));
@@ -182,6 +191,16 @@ impl<'p> Judge<'p> {
             }
             self.term = Term::new(ended.next(), self.now);
         }
+    }
+
+    fn look_at_heights(&mut self, cluster: &Cluster) {
+        let height = |member: &ReplicaId| cluster.status(*member).map(|status| status.executed);
+        self.heights.extend(self.correct.iter().filter_map(height).max());
+        if self.heights.len() as u64 > self.unit / STEP_MS {
+            self.heights.pop_front();
+        }
+        let earlier = self.heights.front().copied();
+        self.behind = self.correct.iter().copied().filter(|member| height(member) < earlier).collect();
     }
 
     fn look_at_term(&mut self, cluster: &Cluster, wait: u64) {
