@@ -89,7 +89,9 @@ pub(super) struct Judge<'p> {
     began: u64,
     now: u64,
     term: Term,
-    /// The ledger's height at each step of the last unit in which a view ran.
+    /// The last view that has run for a unit. A NEW-VIEW that comes as the timers expire begins a shorter one.
+    settled: View,
+    /// The ledger's height at each step of the last unit in which such a view ran.
     heights: VecDeque<Seq>,
     /// The correct members that have not reached the first of those.
     behind: Vec<ReplicaId>,
@@ -115,6 +117,7 @@ impl<'p> Judge<'p> {
             began: now,
             now,
             term: Term::new(View::ZERO, now),
+            settled: View::ZERO,
             heights: VecDeque::new(),
             behind: Vec::new(),
             rose: now,
@@ -143,7 +146,10 @@ impl<'p> Judge<'p> {
 
         if let Some(view) = self.running_view(cluster) {
             self.follow(cluster, view);
-            self.look_at_heights(cluster);
+            if self.now >= self.term.began + self.unit {
+                self.settled = view;
+                self.look_at_heights(cluster);
+            }
             self.look_at_term(cluster, wait.min(self.now - self.term.began));
             let is_served = self.now >= self.term.began + 2 * self.unit && wait < self.unit;
             self.has_lost = is_served && self.is_correct(cluster, view) && self.plan.faulty.contains(&0);
@@ -179,10 +185,10 @@ impl<'p> Judge<'p> {
     /// and only after the cap (V13). But a member that was kept behind may be unable to begin its view in time (V7).
     fn follow(&mut self, cluster: &Cluster, view: View) {
         let may_fall = self.plan.moves().any(|one| one.tactic == Tactic::Leave);
-        let last_run = self.term.view;
         while self.term.view < view {
             let (ended, lasted) = (self.term.view, self.now - self.term.began);
-            let is_passed_over = ended > last_run && self.behind.contains(&cluster.members().primary(ended));
+            let is_passed_over =
+                ended > self.settled && self.behind.contains(&cluster.members().primary(ended));
             if self.is_correct(cluster, ended) && !is_passed_over {
                 let early = 100 * self.plan.view_timeout_max_ms / (lasted + self.unit / 4);
                 let percent = if may_fall { early } else { BEYOND };
