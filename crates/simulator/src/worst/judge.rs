@@ -86,6 +86,8 @@ pub(super) struct Judge<'p> {
     late: u64,
     /// What that grows by in later views. A write may expire there before it is late, and its successor starts anew.
     renewal: u64,
+    /// How far ledger time may lag without being stale.
+    stale: u64,
     began: u64,
     now: u64,
     term: Term,
@@ -105,12 +107,19 @@ impl<'p> Judge<'p> {
     pub(super) fn new(plan: &'p Plan, cluster: &Cluster) -> Self {
         let (unit, now) = (plan.unit_ms(), now_ms(cluster));
         // A plea can take a gateway's credit, and a write then waits for that one first.
-        let has_pleas = plan.moves().any(|one| matches!(one.tactic, Tactic::Plead(_) | Tactic::Plant { .. }));
-        let expires = plan.clients.iter().any(|client| client.valid_ms < HORIZON * unit);
+        let pleas = Vec::from_iter(plan.moves().filter_map(|one| match one.tactic {
+            Tactic::Plead(filler) | Tactic::Plant { filler, .. } => Some(filler),
+            _ => None,
+        }));
+        // One that expires in time is never late and makes no block. The write behind it may expire too.
+        let pleas_expire = pleas.iter().any(|filler| filler.valid_ms.is_some());
+        let expires = |units| plan.clients.iter().any(|client| client.valid_ms < units * unit);
+        let late = 5 * unit * (1 + u64::from(!pleas.is_empty()) + u64::from(pleas_expire && expires(10)));
         Self {
             plan,
-            late: unit * if has_pleas { 10 } else { 5 },
-            renewal: if expires { 2 * unit } else { 0 },
+            late,
+            stale: if pleas_expire { 4 * unit + late } else { 9 * unit },
+            renewal: if expires(HORIZON) { 2 * unit } else { 0 },
             correct: plan.correct().into_iter().map(ReplicaId::new).collect(),
             unit,
             patience: (20 * unit).max(plan.view_timeout_max_ms * 5 / 2),
@@ -217,7 +226,7 @@ impl<'p> Judge<'p> {
         let term = &mut self.term;
         term.late_ms =
             if wait > late { term.late_ms + STEP_MS } else { term.late_ms.saturating_sub(STEP_MS / 10) };
-        term.stale_ms = if lag > 9 * self.unit { term.stale_ms + STEP_MS } else { 0 };
+        term.stale_ms = if lag > self.stale { term.stale_ms + STEP_MS } else { 0 };
         self.measure(Harm::Wait, wait, self.patience + late);
         self.measure(Harm::LateShare, self.term.late_ms, self.patience);
         self.measure(Harm::LedgerTime, self.term.stale_ms, self.patience);
