@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import subprocess
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any, get_args
+from unittest.mock import patch
 
 import pytest
 from conftest import Net, running_net, within
@@ -20,6 +22,7 @@ from relay import Outage, Relay
 import quorate_client.endpoint
 from quorate_client import AsyncClient, BlocksError, Changes, Client, Genesis
 from quorate_client.gateway import MAX_AVOIDANCE_S
+from quorate_client.wire import message
 
 # The client promises to write again within this time. It needs about a third of it.
 _LIMIT_S = 5.0
@@ -190,11 +193,46 @@ def test_calls_wait_for_new_connections_that_are_slow_to_open(net: Net) -> None:
         height = (await client.put("slowly", "1")).committed().height
         return await anext(client.watch("slowly", height))
 
-    calls = [AsyncClient._current_header, lambda client: client.get_proven("a"), watch]
+    calls = [lambda client: client.get_proven("a"), watch]
+    # The read of a header waits only if the client notices the stall within 2 s, which needs a quiet machine.
+    if os.environ.get("QUORATE_TIMED") == "1":
+        calls.append(AsyncClient._current_header)
 
     async def run() -> None:
         cases = [(nodes, ending) for nodes in ([3], [0, 1, 2, 3]) for ending in ("drop", "reset")]
         await asyncio.gather(*(reopened(*case, call) for case in cases for call in calls))
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize("nodes", [[3], [0, 1, 2, 3]])
+def test_the_read_of_a_header_is_repeated_while_connections_open(
+    net: Net, monkeypatch: pytest.MonkeyPatch, nodes: list[int]
+) -> None:
+    monkeypatch.setattr("quorate_client.reading._QUORUM_WAIT_S", 0.2)
+    monkeypatch.setattr("quorate_client.patience._GRACE_S", 30)
+
+    async def until(condition: Callable[[], object]) -> None:
+        async with asyncio.timeout(30):
+            while not condition():
+                await asyncio.sleep(0.02)
+
+    async def run() -> None:
+        async with connected(net, nodes, timeout=60) as (client, relays):
+            for relay in relays:
+                # A dropped connection stays stalled until another answers. A reset one does not.
+                relay.hold(60)
+                relay.drop()
+            # Only a call reveals a stall.
+            reads = [asyncio.ensure_future(one.call("GetStatus", message("GetStatusRequest")(), 30)) for one in client.gateways]
+            await until(lambda: all(one.stall and not one.is_answering for one in client.gateways))
+            with patch.object(client, "_at_read_index", wraps=client._at_read_index) as attempts:
+                header = asyncio.ensure_future(client._current_header())
+                await until(lambda: header.done() or attempts.call_count > 1)
+                for relay in relays:
+                    relay.hold(0)
+                assert await header
+            await asyncio.gather(*reads)
 
     asyncio.run(run())
 
