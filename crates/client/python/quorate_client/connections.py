@@ -144,6 +144,10 @@ class Connections:
         return any(not (one.for_streams or one.is_stalled) and one.has_answered and one.is_up() for one in self._current)
 
     @property
+    def is_opening(self) -> bool:
+        return any(one.is_stalled or not (one.for_streams or one.has_answered) for one in self._current)
+
+    @property
     def stall(self) -> str | None:
         """What the client is still waiting for, if a connection is stalled."""
         is_stalled = any(one.is_stalled for one in self._current)

@@ -140,6 +140,11 @@ class Gateway:
         return self._connections.is_answering and not self.invalid_answers
 
     @property
+    def is_opening(self) -> bool:
+        """Whether the client waits for a new connection, however young the attempt is."""
+        return self._connections.is_opening
+
+    @property
     def stall(self) -> str | None:
         """Which step of opening a connection has not finished, if the client is waiting for one."""
         return self._connections.stall

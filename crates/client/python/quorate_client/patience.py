@@ -49,7 +49,7 @@ class Patience:
                     raise
 
     def _awaits_connections(self) -> bool:
-        return (client := self._client()) is not None and any(one.stall for one in client.gateways) and self.has_too_few()
+        return (client := self._client()) is not None and any(one.is_opening for one in client.gateways) and self.has_too_few()
 
 
 def _extensions(is_needed: Callable[[], bool], timeout: float, end: float) -> Iterator[float]:

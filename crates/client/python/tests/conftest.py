@@ -27,13 +27,22 @@ from quorate_client.wire import SERVICE, message
 ROOT = Path(__file__).parents[4]
 # This process's own address, so that no other takes the port of a replica that is down.
 HOST = str(IPv4Address("127.128.0.0") + secrets.randbits(22)) if sys.platform == "linux" else "127.0.0.1"
+# Whether the machine is quiet enough for tests that depend on its speed.
+IS_TIMED = os.environ.get("QUORATE_TIMED") == "1"
 
 
 def within(limit: float, begun: float, what: str) -> None:
-    """Prints the seconds since `begun`. With QUORATE_TIMED=1, which needs a quiet machine, they must be below `limit`."""
+    """Prints the seconds since `begun`. If `IS_TIMED`, they must be below `limit`."""
     took = time.monotonic() - begun
     print(f"{what}: {took:.2f} s")
-    assert took < limit or os.environ.get("QUORATE_TIMED") != "1", what
+    assert took < limit or not IS_TIMED, what
+
+
+def until(condition: Callable[[], object]) -> None:
+    end = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < end
+        time.sleep(0.02)
 
 
 class Net:

@@ -6,9 +6,9 @@ import socket
 import subprocess
 
 import pytest
-from conftest import HOST, ROOT, running_net
+from conftest import HOST, ROOT, running_net, until
 from relay import Relay
-from test_lies import connect, gateways, lying, until
+from test_lies import connect, gateways, lying
 
 from quorate_client import Committed
 from quorate_client.addresses import Addresses

@@ -13,7 +13,7 @@ from typing import Any
 
 import grpc
 import pytest
-from conftest import Net
+from conftest import Net, until
 
 from quorate_client import (
     AsyncClient,
@@ -34,13 +34,6 @@ from quorate_client.state import kv_key
 from quorate_client.wire import SERVICE, message
 
 Change = Callable[[Any], object]
-
-
-def until(condition: Callable[[], object]) -> None:
-    end = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < end
-        time.sleep(0.05)
 
 
 def connect(net: Net, **options: Any) -> Client:

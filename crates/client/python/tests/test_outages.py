@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import subprocess
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -16,7 +15,7 @@ from typing import Any, get_args
 from unittest.mock import patch
 
 import pytest
-from conftest import Net, running_net, within
+from conftest import IS_TIMED, Net, running_net, until, within
 from relay import Outage, Relay
 
 import quorate_client.endpoint
@@ -124,7 +123,7 @@ def test_a_watch_and_a_lock_outlive_dropped_connections(net: Net, setup: str) ->
             await changes.begin()
             await write(client, f"{setup}/before")
             assert await next_key(changes) == f"{setup}/before".encode()
-            until = held.until
+            end = held.until
             for relay in relays:
                 relay.drop()
             await write(client, f"{setup}/after")
@@ -132,7 +131,7 @@ def test_a_watch_and_a_lock_outlive_dropped_connections(net: Net, setup: str) ->
                 assert (await anext(changes))[1].key == f"{setup}/after".encode()
                 for relay in relays:
                     relay.drop()
-                while held.until == until:
+                while held.until == end:
                     await asyncio.sleep(0.05)
 
     asyncio.run(run())
@@ -195,7 +194,7 @@ def test_calls_wait_for_new_connections_that_are_slow_to_open(net: Net) -> None:
 
     calls = [lambda client: client.get_proven("a"), watch]
     # The read of a header waits only if the client notices the stall within 2 s, which needs a quiet machine.
-    if os.environ.get("QUORATE_TIMED") == "1":
+    if IS_TIMED:
         calls.append(AsyncClient._current_header)
 
     async def run() -> None:
@@ -206,29 +205,24 @@ def test_calls_wait_for_new_connections_that_are_slow_to_open(net: Net) -> None:
 
 
 @pytest.mark.parametrize("nodes", [[3], [0, 1, 2, 3]])
+@pytest.mark.parametrize("ending", ["drop", "reset"])
 def test_the_read_of_a_header_is_repeated_while_connections_open(
-    net: Net, monkeypatch: pytest.MonkeyPatch, nodes: list[int]
+    net: Net, monkeypatch: pytest.MonkeyPatch, nodes: list[int], ending: str
 ) -> None:
     monkeypatch.setattr("quorate_client.reading._QUORUM_WAIT_S", 0.2)
     monkeypatch.setattr("quorate_client.patience._GRACE_S", 30)
 
-    async def until(condition: Callable[[], object]) -> None:
-        async with asyncio.timeout(30):
-            while not condition():
-                await asyncio.sleep(0.02)
-
     async def run() -> None:
         async with connected(net, nodes, timeout=60) as (client, relays):
             for relay in relays:
-                # A dropped connection stays stalled until another answers. A reset one does not.
                 relay.hold(60)
-                relay.drop()
-            # Only a call reveals a stall.
+                getattr(relay, ending)()
+            # Only a call reveals that a connection has ended.
             reads = [asyncio.ensure_future(one.call("GetStatus", message("GetStatusRequest")(), 30)) for one in client.gateways]
-            await until(lambda: all(one.stall and not one.is_answering for one in client.gateways))
+            await asyncio.to_thread(until, lambda: all(one.is_opening for one in client.gateways))
             with patch.object(client, "_at_read_index", wraps=client._at_read_index) as attempts:
                 header = asyncio.ensure_future(client._current_header())
-                await until(lambda: header.done() or attempts.call_count > 1)
+                await asyncio.to_thread(until, lambda: header.done() or attempts.call_count > 1)
                 for relay in relays:
                     relay.hold(0)
                 assert await header

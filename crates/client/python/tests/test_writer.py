@@ -9,13 +9,12 @@ import signal
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent import futures
 from typing import Any
 
 import pytest
-from conftest import Net, running_net
+from conftest import Net, running_net, until
 from relay import Relay
 
 from quorate_client import (
@@ -64,13 +63,6 @@ def relay(net: Net) -> Iterator[Relay]:
 
 def entries(client: Client, topic: str) -> list[str]:
     return [one.entry.decode() for one in client.entries(topic)]
-
-
-def wait_until(holds: Callable[[], object]) -> None:
-    end = time.monotonic() + 60
-    while not holds():
-        assert time.monotonic() < end
-        time.sleep(0.01)
 
 
 def start(net: Net, program: str, *more: str) -> subprocess.Popen[str]:
@@ -184,7 +176,7 @@ def test_lost_connections_repeat_no_write(net: Net, client: Client, relay: Relay
         for number in range(3_000):
             write = writer.append("relayed", f"{number:100}")
             if number == 1_500:
-                wait_until(lambda: relay.drops_after is None)
+                until(lambda: relay.drops_after is None)
             if number == 2_000:
                 write.result()
             if number == 2_500:
@@ -213,7 +205,7 @@ def test_a_full_queue_blocks(net: Net, relay: Relay) -> None:
         relay.cut("refused")
         thread = threading.Thread(target=lambda: writes.extend(writer.put(f"full/{one}", value) for one in range(fit + 2)))
         thread.start()
-        wait_until(lambda: writer._joiner._waiters)
+        until(lambda: writer._joiner._waiters)
         assert len(writes) == fit
         relay.restore()
         thread.join()
