@@ -33,6 +33,9 @@
 # The archive in rules-7 does the same for version 7. It is from the commit "Publish version 7 of the rules",
 # and has the same needs.
 #
+# The archive in sql-2 has a ledger and its SQL copy of layout 2. It is from the commit "Keep a sample of the SQL
+# copy's second layout", and tests/cluster/promises/old_copies.rs opens it.
+#
 # format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
 # the topic "t". crates/storage/src/opening/tests.rs opens them.
 #
@@ -45,7 +48,7 @@ export CARELESS_IS_THE_PROGRAM=1
 into=$here/${1:?name the format, as in format-1}
 work=$(mktemp -d)
 export CARGO_HOME=${CARGO_HOME:-$HOME/.cargo} RUSTUP_HOME=${RUSTUP_HOME:-$HOME/.rustup} HOME=$work
-trap 'cd /; for net in whole pruned panicked paged roles coord contracts trades; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
+trap 'cd /; for net in whole pruned panicked paged roles coord contracts trades copied; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
 mkdir -p "$into"
 
 q() { "$quorate" -q "$@" > /dev/null; }
@@ -211,6 +214,24 @@ if [ "$1" = rules-7 ]; then
   python3 -B -c 'import sys; sys.path.insert(0, sys.argv[1]); from submit import submit
 assert submit(sys.argv[2], "second.pem", "members", bytes.fromhex(f"02{sys.argv[3]}00")).returncode == 5' "$here" "$quorate" "$early"
   pack trades
+  exit
+fi
+
+# A ledger with a copy in SQLite. Layout 2 adds the lifetimes that a transaction has given.
+if [ "$1" = sql-2 ]; then
+  cd "$work"
+  q testnet new copied -n 1 --allow-crash-only --address 127.77.255.4 --base-port 18550 --checkpoint-every 8
+  q testnet up copied --detach
+  cd copied
+  q topic append journal first-entry
+  for key in kept gone; do q kv put $key '{"price":3}'; done
+  q kv put kept '{"price":4}'
+  q kv delete gone
+  try kv put kept taken --if-absent
+  q tx submit --file - <<< '{"operations":[{"put":{"key":"short","value":"1"}},{"put":{"key":{"hex":"ff00"},"value":"1"}}]}'
+  q tx submit --file - <<< '{"operations":[{"expire":{"key":"short","lasts-ms":1000}},{"expire":{"key":{"hex":"ff00"},"lasts-ms":2000}}]}'
+  q sql query --db copy.sqlite 'select 1'
+  pack copied
   exit
 fi
 

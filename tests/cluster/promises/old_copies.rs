@@ -1,7 +1,8 @@
-//! Tests that the SQL copies of the last release pass their check, and go on.
+//! Tests that the SQL copies of releases pass their check, and go on.
 
 use super::upgrades::{OLD, old_rules, program};
 use crate::ledger::sql::{Db, postgres};
+use serde_json::json;
 use support::harness::{Place, until};
 
 /// Releases with earlier rules have no SQL copy.
@@ -38,4 +39,26 @@ fn copies_of_a_release_pass_their_check_and_go_on() {
             db.json(check);
         }
     }
+}
+
+#[test]
+fn a_stored_copy_of_layout_2_passes_its_check_and_goes_on() {
+    let place = Place::new();
+    let net = place.unpacked("sql-2", "copied");
+    let sql = |arguments: &[&str]| net.json(&[&["sql"], arguments, &["--db", "copy.sqlite"]].concat());
+    // No replica runs yet, so these answers come from the stored copy alone.
+    sql(&["check", "--replay", "--offline"]);
+    let lifetimes = "select request_text from activity where app = 'kv' and request is not null";
+    assert_eq!(
+        sql(&["query", "--offline", lifetimes])["rows"],
+        json!([{ "request_text": r#"{"expire":{"short":1000},"expire_hex":{"ff00":2000}}"# }])
+    );
+    net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
+    net.json(&["kv", "put", "later", "1"]);
+    let state = "select key, value from state where key in ('kept', 'gone', 'later') order by key";
+    assert_eq!(
+        sql(&["query", state])["rows"],
+        json!([{ "key": "kept", "value": r#"{"price":4}"# }, { "key": "later", "value": "1" }])
+    );
+    sql(&["check", "--replay"]);
 }
