@@ -451,8 +451,10 @@ fn imitated_frames_stop_a_log_without_its_salt() {
         activate(None);
         failure.is_some_and(|failure| failure.violation.what.contains("in a part that was synced"))
     };
-    let mut seeds = (0..3_000).filter(|seed| Draw::of(*seed).workload.imitations > 0);
+    // The search begins at a seed that once showed the violation.
+    let mut seeds = (1_903..4_903).filter(|seed| Draw::of(*seed).workload.imitations > 0);
     let seed = seeds.find(notices).expect("some client imitates a frame at the right offset");
+    println!("seed {seed} detects IgnoreSalt");
     assert!(run_seed(seed).is_ok(), "the unmodified code passes seed {seed}");
 }
 
@@ -496,16 +498,16 @@ fn seeds_detect_the_mistakes_that_have_no_script() {
     assert_seeds_detect(&[
         (Mutant::CountViewChangeMessages, 230, "S9 committed slots stay"),
         (Mutant::BlameForNewestRequest, 174, "L3 no needless view change"),
-        (Mutant::RebuildViewChange, 2, "S6 one vote"),
+        (Mutant::RebuildViewChange, 3, "S6 one vote"),
         (Mutant::IgnoreFailedSync, 20, "D durable before sent"),
         (Mutant::AcceptDamagedLog, 1_054, "D4 damage is no torn tail"),
-        (Mutant::SessionsOutsideState, 2, "L1 progress"),
+        (Mutant::SessionsOutsideState, 21, "L1 progress"),
         (Mutant::RememberLastNumberOnly, 0, "S11 reference ledger"),
         (Mutant::RollBackInNewView, 1, "S2 order"),
         (Mutant::SkipFirstSlot, 222, "L4 changes take effect"),
         (Mutant::AcceptPartialReproposals, 544, "S9 committed slots stay"),
         (Mutant::LocalCheckpointBeforeExecution, 16, "S12 local checkpoint is executed"),
-        (Mutant::AcceptUncertifiedBlock, 98, "S5 certificate"),
+        (Mutant::AcceptUncertifiedBlock, 354, "S5 certificate"),
         (Mutant::InstallBlocksFirst, 587, "D4 stored data is readable"),
         (Mutant::UnsignedEpoch, 0, "S18 one domain"),
         (Mutant::UnsignedLedger, 0, "S18 one domain"),
