@@ -116,8 +116,9 @@ fn recordings_under_load_and_a_kill_replay_byte_for_byte() {
     assert!(replayed["cut_bytes"].as_u64() > Some(0), "{replayed}");
     place.fail(&["debug", "replay", "no-such-file"], 1);
     place.fail(&["debug", "show", "no-such-file"], 1);
-    // `other` is any member except the one that made the recording.
-    let other = (replayed["member"].as_u64().unwrap() + 1) % 4;
+    // A member that starts late is missing from the first inputs, so cut this copy at its end.
+    std::fs::write(&path, &bytes[..bytes.len() - 3]).unwrap();
+    let other = inputs.iter().find_map(|input| input["from"].as_u64()).unwrap();
     let of_one = net.json(&["debug", "show", &path.to_string_lossy(), "--from", &other.to_string()]);
     let of_one = of_one["inputs"].as_array().unwrap();
     assert!(!of_one.is_empty() && of_one.iter().all(|input| input["from"] == other), "{of_one:?}");
