@@ -38,6 +38,8 @@ fn with_rust() -> Option<Place> {
         .filter(|(name, _)| is_passed(name))
         .map(|(name, value)| (&*name.leak(), value.into()));
     place.environment = passed.chain([("PATH", path.into()), ("CARGO_HOME", cargo_home())]).collect();
+    // Nobody debugs the native tests of these contracts.
+    place.environment.push(("CARGO_PROFILE_DEV_DEBUG", "false".into()));
     Some(place)
 }
 
@@ -124,6 +126,7 @@ fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
     for shared in ["config.toml", "config", "registry/index", "registry/cache"] {
         symlink(cargo_home().join(shared), home.join(shared)).unwrap();
     }
+    two_organisations_approve_a_change(&place, "tokens");
     place.environment.push(("CARGO_HOME", home.clone()));
     let built = place.succeed(&["contract", "build", "some/where else"]);
     assert!(
@@ -132,17 +135,18 @@ fn the_tutorial_works_and_another_machine_builds_the_same_hash() {
     );
 }
 
-#[test]
-fn two_organisations_approve_a_change() {
-    let Some(place) = with_rust() else { return };
+/// Puts the template `approvals` into the project in `folder`, whose dependencies are built already.
+fn two_organisations_approve_a_change(place: &Place, folder: &str) {
     let net = place.testnet(&ONE_MEMBER);
-    document(&place, "contract new fees --template approvals");
-    let tested = document(&place, "contract test fees");
+    document(place, "contract new fees --template approvals");
+    let source = std::fs::read(place.path("fees/src/lib.rs")).unwrap();
+    std::fs::write(place.path(folder).join("src/lib.rs"), source).unwrap();
+    let tested = document(place, &format!("contract test {folder}"));
     assert!(
         tested["calls"].as_array().unwrap().iter().all(|call| call["fuel"].as_u64() < Some(500_000)),
         "{tested}"
     );
-    let file = document(&place, "contract build fees")["file"].as_str().unwrap().to_owned();
+    let file = document(place, &format!("contract build {folder}"))["file"].as_str().unwrap().to_owned();
     json(
         &net,
         1,
@@ -157,7 +161,7 @@ fn two_organisations_approve_a_change() {
     // The workspace's lints see only the SDK's native half.
     let mut clippy = Command::new("cargo");
     clippy.args(["clippy", "--quiet", "--target", "wasm32-unknown-unknown", "--", "-D", "warnings"]);
-    clippy.env_clear().envs(place.environment.clone()).current_dir(place.path("fees"));
+    clippy.env_clear().envs(place.environment.clone()).current_dir(place.path(folder));
     assert!(clippy.status().unwrap().success());
 }
 
