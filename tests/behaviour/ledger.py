@@ -18,6 +18,8 @@ ROOT = Path(__file__).parents[2]
 PROGRAM = Path(os.environ.get("QUORATE", ROOT / "target/debug/quorate"))
 # No scenario needs this long, even on a busy machine.
 PATIENCE_S = 60.0
+# A detached value is larger than any transaction. `.ci/full sizes` sets the variable.
+DETACHED_BYTES = (10 if os.environ.get("QUORATE_LARGE") == "1" else 2) << 20
 # This process's own address, so that no other takes the port of a replica that is down.
 HOST = str(IPv4Address("127.128.0.0") + secrets.randbits(22)) if sys.platform == "linux" else "127.0.0.1"
 

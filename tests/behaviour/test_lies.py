@@ -206,8 +206,8 @@ def walk(trial, client, *groupings):
 
 
 @pytest.mark.parametrize("client", COMMANDS)
-def test_a_lie_about_each_field_of_each_answer(trial, client):
-    walk(trial, client, lambda _, lie: (lie.method, lie.field))
+def test_a_lie_about_each_field_and_each_part_of_each_answer(trial, client):
+    walk(trial, client, lambda _, lie: lie.field, lambda _, lie: (lie.method, lie.path[0].name))
 
 
 def test_a_lie_about_each_answer_in_each_call_of_the_proxy(trial):

@@ -33,7 +33,7 @@ from quorate_client.sealed import Context, Stored
 from driver import SDKS
 from forging import fit
 from gateway import Gateways
-from ledger import ROOT
+from ledger import DETACHED_BYTES, ROOT
 from test_agreed import in_parallel, request_of
 from test_signers import Watched
 
@@ -309,8 +309,8 @@ def test_one_of_several_sealed_values_is_disclosed_by_its_index(call, ledger, ot
         assert call(ledger, "verify_disclosure", text, []).value["value"] == str(index).encode().hex()
 
 
-def test_a_detached_value_of_10_mib_stores_178_bytes_and_needs_its_own_box(call, ledger, other, name, ann):
-    value = (PLAIN + os.urandom((10 << 20) - len(PLAIN))).hex()
+def test_a_large_detached_value_stores_178_bytes_and_needs_its_own_box(call, ledger, other, name, ann):
+    value = (PLAIN + os.urandom(DETACHED_BYTES - len(PLAIN))).hex()
     large = call(ledger, "seal", "key", name, value, [ann.named], True).value
     other.put(name, bytes.fromhex(large["stored"])).committed()
     stored = other.value(name)

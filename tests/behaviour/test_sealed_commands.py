@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 
 from gateway import Gateways
-from ledger import PATIENCE_S, PROGRAM, running, until
+from ledger import DETACHED_BYTES, PATIENCE_S, PROGRAM, running, until
 
 MARKER = "price 40, a sealed marker"
 PEOPLE = ["alice", "bob", "carol"]
@@ -212,8 +212,8 @@ def test_imports_and_lines_open_and_count_their_size_once_sealed(ledger, tmp_pat
     assert append.returncode == 0
 
 
-def test_a_detached_value_of_10_mib_stores_178_bytes_and_needs_its_own_box(ledger, tmp_path):
-    value = os.urandom(10 << 20)
+def test_a_large_detached_value_stores_178_bytes_and_needs_its_own_box(ledger, tmp_path):
+    value = os.urandom(DETACHED_BYTES)
     (tmp_path / "value").write_bytes(value)
     run(ledger, "alice", f"kv put scan --file {tmp_path}/value --for bob --detached {tmp_path}/1.box")
     assert "exists already" in refused(ledger, "alice", f"kv put scan x --for bob --detached {tmp_path}/1.box")

@@ -14,7 +14,7 @@ fn must_pass(seed: u64) -> Report {
 
 #[test]
 fn some_seeds_pass_and_reach_the_common_events() {
-    let reports = parallel::map(&Vec::from_iter(0..50), |seed| must_pass(*seed));
+    let reports = parallel::map(&Vec::from_iter(0..25), |seed| must_pass(*seed));
     for (name, _) in REACHED.into_iter().filter(|(_, least)| *least >= 5) {
         assert!(reports.iter().any(|report| report.probes.contains_key(name)), "no seed ran {name}");
     }

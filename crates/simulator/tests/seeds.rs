@@ -3,6 +3,7 @@
 
 use crate::parallel;
 use quorate_simulator::run_seed;
+use support::sizes::size;
 
 fn must_pass(seed: u64) -> quorate_simulator::Report {
     match run_seed(seed) {
@@ -82,14 +83,14 @@ fn seeds_with_past_defects_pass() {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_pass_and_have_enough_faults() {
-    let reports: Vec<_> = (1_000..1_040).map(must_pass).collect();
-    let share = |wanted: fn(&quorate_simulator::Report) -> bool| {
-        reports.iter().filter(|report| wanted(report)).count()
+    let reports: Vec<_> = (1_000..).take(size(16, 40)).map(must_pass).collect();
+    let percent = |wanted: fn(&quorate_simulator::Report) -> bool| {
+        100 * reports.iter().filter(|report| wanted(report)).count() / reports.len()
     };
-    assert!(share(|report| report.view_changes > 0) >= 15, "view changes");
-    assert!(share(|report| report.crashes > 0) >= 15, "crashes");
-    assert!(share(|report| report.height >= 20) >= 30, "blocks");
-    assert!(share(|report| !report.lies.is_empty()) >= 12, "liars");
+    assert!(percent(|report| report.view_changes > 0) >= 37, "view changes");
+    assert!(percent(|report| report.crashes > 0) >= 37, "crashes");
+    assert!(percent(|report| report.height >= 20) >= 75, "blocks");
+    assert!(percent(|report| !report.lies.is_empty()) >= 30, "liars");
 }
 
 /// Checks that simulations are deterministic. The trace of a simulation is a hash of all sent
@@ -110,7 +111,7 @@ fn the_first_seeds_keep_their_traces() {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn seeds_pass_with_a_signer_that_never_repeats_a_signature() {
-    let seeds = Vec::from_iter(0..24);
+    let seeds = Vec::from_iter(0..size(8, 24));
     let signed = parallel::map(&seeds, |seed| quorate_test_signer::never_repeating(|| must_pass(*seed)).1);
     assert!(signed.iter().all(|count| *count > 0));
 }

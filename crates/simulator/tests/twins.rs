@@ -5,6 +5,7 @@ use crate::parallel;
 use quorate_simulator::Partition;
 use quorate_simulator::twins::{Report, Scenario, Variant, Walk, run};
 use quorate_types::ReplicaId;
+use support::sizes::size;
 
 fn must_pass(scenario: &Scenario, place: u64) -> Report {
     match run(scenario, place) {
@@ -20,16 +21,16 @@ fn must_pass(scenario: &Scenario, place: u64) -> Report {
 fn some_scenarios_pass_and_have_enough_conflicts() {
     let walk = Walk::default();
     let reports: Vec<Report> =
-        parallel::map(&Vec::from_iter(0..120), |place| must_pass(&walk.scenario(*place), *place));
+        parallel::map(&Vec::from_iter(0..size(40, 120)), |place| must_pass(&walk.scenario(*place), *place));
     let share = |wanted: fn(&Report) -> bool| reports.iter().filter(|report| wanted(report)).count();
-    let conflicts = share(|report| report.conflicts > 0);
-    assert!(conflicts >= 30, "only {conflicts} scenarios have conflicts");
-    assert!(share(|report| report.convicted > 0) >= 60, "at least 60 scenarios must convict a member");
-    assert!(share(|report| report.view_changes > 0) >= 100, "at least 100 scenarios must change the view");
-    assert!(share(|report| report.script_ended) >= 100, "at least 100 scenarios must complete their script");
+    let (all, conflicts) = (reports.len(), share(|report| report.conflicts > 0));
+    assert!(conflicts >= all / 4, "only {conflicts} scenarios have conflicts");
+    assert!(share(|report| report.convicted > 0) >= all / 2, "half must convict a member");
+    assert!(share(|report| report.view_changes > 0) >= all * 5 / 6, "five in six must change the view");
+    assert!(share(|report| report.script_ended) >= all * 5 / 6, "five in six must complete their script");
     assert!(
-        share(|report| report.amnesiacs > 0) >= 15,
-        "at least 15 scenarios must have a process that lost its votes"
+        share(|report| report.amnesiacs > 0) >= all / 8,
+        "one in eight must have a process that lost its votes"
     );
     assert!(
         reports.iter().all(|report| report.height > 0 && report.answered > 0),

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use support::harness::{Net, Place, all_equal, has_first_block, until};
 use support::ledgers;
 use support::load::Load;
+use support::sizes::size;
 use support::timing::within;
 
 const CLIENTS: usize = 32;
@@ -38,11 +39,11 @@ pub(crate) fn stop_and_verify(net: &Net<'_>, load: Load) {
 }
 
 #[test]
-fn ten_killed_primaries_lose_no_acknowledged_transaction() {
+fn killed_primaries_lose_no_acknowledged_transaction() {
     let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::start(&net, CLIENTS);
-    for round in 0..10 {
+    for round in 0..size(4, 10) {
         load.progress(2 * CLIENTS as u64);
         let primary = net.primary().to_string();
         net.succeed(&["testnet", "kill", &primary]);
@@ -57,11 +58,11 @@ fn ten_killed_primaries_lose_no_acknowledged_transaction() {
 /// This test does not cover the loss of unsynced writes, because the kernel keeps them when a
 /// process is killed. `power.rs` tests power cuts, which do lose unsynced writes.
 #[test]
-fn twenty_kills_of_all_replicas_lose_no_acknowledged_transaction() {
+fn kills_of_all_replicas_lose_no_acknowledged_transaction() {
     let place = Place::new();
     let net = place.testnet(&["--checkpoint-every", "16"]);
     let load = Load::start(&net, CLIENTS);
-    for _ in 0..20 {
+    for _ in 0..size(5, 20) {
         load.progress(2 * CLIENTS as u64);
         kill_all(&net);
         until("all four replicas are dead", || {

@@ -21,6 +21,7 @@ pub mod register;
 pub mod relay;
 pub mod scrape;
 pub mod shown;
+pub mod sizes;
 mod subnet;
 pub mod timing;
 pub mod writes;

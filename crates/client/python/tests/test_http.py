@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import tomllib
@@ -29,7 +30,7 @@ def test_every_response_matches_the_description(net: Net, tmp_path: Path) -> Non
         "--exclude-checks",
         "positive_data_acceptance",
         "--max-examples",
-        "100",
+        "100" if os.environ.get("QUORATE_LARGE") == "1" else "15",
         "--seed",
         "1",
         "--no-color",

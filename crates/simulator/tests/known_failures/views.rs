@@ -7,6 +7,7 @@ use quorate_simulator::draw::Draw;
 use quorate_simulator::run_seed;
 use quorate_types::{Message, ReplicaId};
 use std::time::Duration;
+use support::sizes::size;
 
 /// The highest local checkpoint among the replicas in `world.present()`.
 fn local_checkpoint(world: &World) -> u64 {
@@ -135,7 +136,7 @@ fn t1_v2_catching_up_during_a_view_change_with_seven_members() {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn v10_a_replica_that_was_cut_off_disturbs_no_other() {
-    for n in [4, 7] {
+    for n in size(vec![4], vec![4, 7]) {
         let mut world = World::new(n, small(), 1);
         for alone in ReplicaId::all(n) {
             let (view, was_primary) = (active_view(&world), world.primary() == alone);
@@ -207,7 +208,7 @@ fn v6_one_faulty_primary_keeps_the_timeout() {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn v11_calm_seeds_change_no_view() {
-    let calm: Vec<u64> = (0..).filter(|seed| Draw::of(*seed).calm).take(12).collect();
+    let calm: Vec<u64> = (0..).filter(|seed| Draw::of(*seed).calm).take(size(4, 12)).collect();
     for seed in calm {
         let report = run_seed(seed).unwrap_or_else(|failure| panic!("seed {seed}: {:?}", failure.violation));
         assert_eq!(report.view_changes, 0, "seed {seed}");

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use support::harness::{Net, Place, until};
 use support::postgres::url;
+use support::sizes::size;
 
 const SOCKET: &str = ".s.PGSQL.5432";
 
@@ -88,7 +89,7 @@ fn advances(db: &Db<'_>) {
 }
 
 #[test]
-fn fifty_kills_and_other_accidents_change_no_row() {
+fn kills_and_other_accidents_change_no_row() {
     let place = Place::new();
     let Some(mut postgres) = postgres(&[]) else { return };
     let net = place.unpacked("rules-7", "trades");
@@ -109,7 +110,7 @@ fn fifty_kills_and_other_accidents_change_no_row() {
         let kills = disturbed.each_ref().map(|db| {
             scope.spawn(move || {
                 let draws = &mut Draws(0);
-                for kill in 0..50 {
+                for kill in 0..size(16, 50) {
                     // The first kills fall into the making of the tables.
                     let follower =
                         if kill < 5 { db.follow(&[]) } else { db.follow(&[]).says("following from") };

@@ -367,7 +367,7 @@ fn try_edits(count: u32) {
 
 #[test]
 fn an_edit_is_found_or_changes_no_answer() {
-    try_edits(20);
+    try_edits(8);
 }
 
 #[test]

@@ -6,10 +6,12 @@ use quorate_client::{Operation, Operations};
 use serde_json::json;
 use std::collections::BTreeSet;
 use support::harness::{Place, until};
+use support::sizes::size;
 
 #[test]
-fn of_20_000_signed_writes_all_commit_that_are_sent() {
+fn of_thousands_of_signed_writes_all_commit_that_are_sent() {
     const WRITERS: usize = 100;
+    let writes = size(4_000, 20_000);
     let place = Place::new();
     let net = place.testnet(&ONE_REPLICA);
     // The proxy that signs never sees an outcome.
@@ -20,7 +22,7 @@ fn of_20_000_signed_writes_all_commit_that_are_sent() {
         for writer in 0..WRITERS {
             let (mut signer, mut sender) = (signing.connect(), submitting.connect());
             scope.spawn(move || {
-                for number in 0..20_000 / WRITERS {
+                for number in 0..writes / WRITERS {
                     if number % 100 == writer {
                         signer.call("sign", &request(2_000));
                         continue;
@@ -32,7 +34,7 @@ fn of_20_000_signed_writes_all_commit_that_are_sent() {
             });
         }
     });
-    assert_eq!(net.json(&["topic", "list"])["topics"][0]["length"], 19_800);
+    assert_eq!(net.json(&["topic", "list"])["topics"][0]["length"], writes - writes / 100);
     until("all sessions are free again", || signing.metric("http_blocked_sessions") == 0);
     let late = submitting.connect().answers(409, "submit", &first);
     assert_eq!(late["outcome"]["outcome"], "superseded", "the proxy has cancelled it");
