@@ -8,6 +8,7 @@ use quorate_types::{Message, NewView, Operation, Operations, Parameters, Replica
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use support::sizes::size;
 
 /// Each VIEW-CHANGE has a certificate for every block since the checkpoint.
 const BLOCKS: u64 = 110;
@@ -133,8 +134,10 @@ fn assert_cheap_failover(members: u16, links: Links) {
 }
 
 #[test]
-fn r5_a_view_change_of_16_sends_at_most_three_times_its_need() {
-    assert_cheap_failover(16, Links::Uplinks(100));
+fn r5_a_view_change_of_many_sends_at_most_three_times_its_need() {
+    for members in size(vec![16], vec![16, 31]) {
+        assert_cheap_failover(members, Links::Uplinks(100));
+    }
 }
 
 #[test]
@@ -142,12 +145,6 @@ fn r5_a_view_change_of_16_sends_at_most_three_times_its_need() {
 fn r5_a_view_change_of_16_on_poor_links_sends_at_most_three_times_its_need() {
     assert_cheap_failover(16, Links::Uneven);
     assert_cheap_failover(16, Links::Uplinks(20));
-}
-
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn r5_a_view_change_of_31_sends_at_most_three_times_its_need() {
-    assert_cheap_failover(31, Links::Uplinks(100));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::process::Stdio;
 use std::time::Duration;
 use support::harness::{Net, Place, until, words};
 use support::process::Process;
+use support::sizes::size;
 
 const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 /// Cursors in the format of version 0.3.0: after a write, after an expiry, and before a block.
@@ -54,8 +55,8 @@ fn says(error: &Value, field: &str, text: &str) {
 }
 
 #[test]
-fn a_watch_that_is_killed_50_times_delivers_every_change_in_order() {
-    const KILLS: usize = 50;
+fn a_watch_that_is_killed_again_and_again_delivers_every_change_in_order() {
+    let kills = size(16, 50);
     let place = Place::new();
     let net = place.testnet(&ALONE);
     // Every seventh run fails.
@@ -72,7 +73,7 @@ fn a_watch_that_is_killed_50_times_delivers_every_change_in_order() {
         lines.dedup_by(|one, other| words(one)[0] == words(other)[0]);
         (Vec::from_iter(lines.iter().map(|line| words(line)[1].to_owned())), count)
     };
-    for kill in 0..KILLS {
+    for kill in 0..kills {
         // A block has more changes than most watches live to deliver.
         if arrived().0.len() + 3 > expected.len() {
             let changes =
@@ -92,7 +93,7 @@ fn a_watch_that_is_killed_50_times_delivers_every_change_in_order() {
     until("the last change arrives", || arrived().0.last() == expected.last());
     let (changes, count) = arrived();
     assert_eq!(changes, expected);
-    assert!(count <= expected.len() + KILLS, "a kill repeats at most one change");
+    assert!(count <= expected.len() + kills, "a kill repeats at most one change");
     assert!(read(&net, "notes").contains("trying again in"));
 }
 
