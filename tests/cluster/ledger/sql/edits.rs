@@ -4,7 +4,6 @@ use super::{Db, ONE_MEMBER, postgres};
 use crate::ledger::contracts::deploy_counter;
 use crate::operate::proposals::has;
 use support::harness::Place;
-use support::sizes::size;
 
 /// Each table, a row of it, and the columns that only a replay proves there.
 const ROWS: [(&str, &str, &str); 9] = [
@@ -41,9 +40,7 @@ pub(super) fn columns(db: &Db<'_>, table: &str) -> Vec<(String, String)> {
 fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
     let mut edits = Vec::new();
     for (table, row, replayed) in ROWS {
-        // In PostgreSQL, each edit needs a new database.
-        let every = if db.is_file() { 1 } else { size(3, 1) };
-        for (name, kind) in columns(db, table).into_iter().step_by(every) {
+        for (name, kind) in columns(db, table) {
             let (name, kind) = (name.as_str(), kind.as_str());
             let value = match kind {
                 // Nothing proves it.
@@ -154,7 +151,7 @@ fn every_edit_is_found() {
         original.sql("create index mine on transactions (id); create table notes (note text)");
         original.json(&["check", "--replay"]);
         let edits = edits(&original);
-        assert!(edits.len() > if original.is_file() { 80 } else { size(45, 80) }, "{}", edits.len());
+        assert!(edits.len() > 80, "{}", edits.len());
         for (edit, table, needs_replay) in edits {
             let db = match original.is_file() {
                 true => Db::file(&net, "edited"),
