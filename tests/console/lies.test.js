@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { utf8 } from "../../crates/client/js/src/node.js";
 import { flip, refusal } from "../../crates/client/js/test/support/proxy.js";
 import { until } from "../../crates/client/js/test/support/testnet.js";
-import { press, shows, verifiedHeight } from "./support/browser.js";
+import { go, press, shows, verifiedHeight } from "./support/browser.js";
 import { proxiedLedger } from "./support/proxied.js";
 
 const { proxies, written, open } = await proxiedLedger();
@@ -60,6 +60,27 @@ const LIES = {
   "read mark": { ...KEY, method: "GetMark", what: "read mark", check: /mark/, lie: (mark) => mark.executed-- },
 };
 
+/** Longer than the page waits for an answer. */
+const VISIT_MS = 12_000;
+
+/**
+ * Opens `route`, and visits it again until `hasHappened`. A visit asks each gateway once. On a busy machine, that call
+ * can time out, or the console refuses it because the gateway's last report was late.
+ */
+async function visitUntil(route, hasHappened, beforeNextVisit = () => {}) {
+  const page = await open(route);
+  let visited = Date.now();
+  await until(async () => {
+    if (await hasHappened(page)) return true;
+    if (Date.now() < visited + VISIT_MS) return false;
+    await go(page, "members");
+    beforeNextVisit();
+    visited = Date.now();
+    await go(page, route);
+  }, String(hasHappened));
+  return page;
+}
+
 for (const [name, { route, truth, method, what, check, lie }] of Object.entries(LIES)) {
   test(`the page names the gateway that falsifies a ${name}, and shows the truth`, async () => {
     const [liar, ...honest] = proxies;
@@ -76,16 +97,8 @@ for (const [name, { route, truth, method, what, check, lie }] of Object.entries(
       await until(() => hasLied);
     }
     for (const proxy of honest) proxy.before[method] = hold;
-    const page = await open(route);
-    // On a slow machine, the page's one search for a receipt can time out before it has reached the liar.
-    const again = page.getByRole("button", { name: "Ask again" });
-    await until(async () => {
-      if (hasLied || !(await again.isVisible())) return hasLied;
-      held = 0;
-      await again.click();
-      await page.locator(".busy").first().waitFor({ state: "detached" });
-      return hasLied;
-    });
+    const forgetHeld = () => (held = 0);
+    const page = await visitUntil(route, () => hasLied, forgetHeld);
     await Promise.all([truth(page), shows(page, ".lie", `node0 sent a false ${what}.`)]).catch(async (cause) => {
       const text = await page.locator("body").innerText();
       throw new Error(`lied: ${hasLied}, held calls: ${held}, the page says: ${text}`, { cause });
@@ -99,8 +112,7 @@ for (const [name, { route, truth, method, what, check, lie }] of Object.entries(
 
   test(`if all gateways falsify a ${name}, nothing false is green`, async () => {
     for (const proxy of proxies) proxy.lies[method] = lie;
-    const page = await open(route);
-    await page.locator(".lie").nth(3).waitFor();
+    const page = await visitUntil(route, async (page) => (await page.locator(".lie").count()) === proxies.length);
     if (name === "vote") {
       await shows(page, "h2", "1 transaction");
       assert.equal(await page.locator("figure").count(), 0);
