@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { u64 } from "../../crates/client/js/src/format/layout.js";
 import { statementBytes } from "../../crates/client/js/src/format/statement.js";
-import { flip, silence } from "../../crates/client/js/test/support/proxy.js";
+import { flip, refusal, silence } from "../../crates/client/js/test/support/proxy.js";
 import { until } from "../../crates/client/js/test/support/testnet.js";
 import { go, nextFrame, press, shows, verifiedHeight } from "./support/browser.js";
 import { proxiedLedger } from "./support/proxied.js";
@@ -55,6 +55,24 @@ test("a false oldest block and short answers hide no blocks", async () => {
   const page = await open(`blocks?from=${height}`);
   await shows(page, "h2", `From ${height} down to 1`);
   assert.doesNotMatch(await page.locator(".page").innerText(), /keeps no blocks/);
+});
+
+test("blocks that are on their way are not called removed", async () => {
+  for (const proxy of proxies) {
+    proxy.before.GetHeaders = ({ fromHeight }) => {
+      if (fromHeight > 0n && fromHeight < height) throw refusal("DATA_LOSS", "it is still fetching the block");
+    };
+    proxy.lies.GetHeaders = (answer) => void (answer.oldest = height);
+    proxy.lies.GetOutcome = (answer) => Object.assign(answer, { receipt: null, unknown: { why: "later (Q0503)" } });
+  }
+  const pages = await Promise.all([`blocks?from=${height}`, `transaction/${written.txid}`].map(open));
+  for (const page of pages) {
+    await shows(page, ".notice", "The replicas are still fetching blocks");
+    assert.doesNotMatch(await page.locator(".page").innerText(), /keeps no blocks|pruned/);
+  }
+  for (const proxy of proxies) proxy.reset();
+  await press(pages[0], "Try again");
+  await shows(pages[0], "h2", `From ${height} down to 1`);
 });
 
 test("a malformed key in a list does not stop the page", async () => {

@@ -84,6 +84,12 @@ export class KeyFileError extends QuorateError {
 /** The code of an error whose cause is a gateway's false answer. */
 export const FALSE_ANSWER = "Q0602";
 
+/** The code of an error whose cause is a block that is on its way to the gateways. */
+export const ON_ITS_WAY = "Q0503";
+
+/** The code of an error whose cause is that gateways serve another ledger. */
+export const OTHER_LEDGER = "Q0303";
+
 /** An answer or a proof does not verify. */
 export class ProofError extends QuorateError {
   name = "ProofError";

@@ -30,7 +30,8 @@ for (const { name, given, founders, fetched, forced, steps } of JSON.parse(await
 }
 
 test("a stream that has outlived its gateway reports what the present ones say", async () => {
-  const failing = (fail) => ({ falseAnswers: 0, stream: fail });
+  const ledger = new Uint8Array(32);
+  const failing = (fail) => ({ falseAnswers: 0, call: async () => ({ ledgerId: ledger }), stream: fail });
   const joined = failing(() => {
     throw Object.assign(new NoAnswerError("NOT_FOUND", "it lacks the block"), { reason: "BLOCK_PRUNED" });
   });
@@ -38,7 +39,7 @@ test("a stream that has outlived its gateway reports what the present ones say",
     core.gateways = [joined];
     throw new NoAnswerError("UNAVAILABLE", "it has left");
   });
-  const core = { gateways: [former], faults: 0, timeoutMs: 60_000, transport: {} };
+  const core = { gateways: [former], faults: 0, timeoutMs: 60_000, transport: {}, trust: { ledger } };
   const feeds = new Feeds(core, 5n, new AbortController().signal);
   await assert.rejects(feeds.receive(), { name: "BlocksError", isRemoved: true });
 });

@@ -1,6 +1,7 @@
 // The list of blocks, newest first, one page at a time.
 
 import { readHeaders } from "../live/chain.js";
+import { RemovedError } from "../sdk/index.js";
 import { h, redraw } from "../ui/dom.js";
 import { button, card, empty, heading, icon, linkButton, reported, seal, table, verified } from "../ui/parts.js";
 import { address, to, wholeNumber } from "../ui/routes.js";
@@ -43,15 +44,15 @@ export function blocksPage({ live, query, signal }) {
     return blocks;
   }
 
-  /** `oldest` is a gateway's word, so it counts only if no gateway sends the blocks below it. */
+  /** `oldest` is a gateway's word, so it counts only if the gateways have removed the blocks below it for good. */
   async function read() {
     if (!top) return { blocks: (await readHeaders(ledger, { limit: PAGE, signal })).blocks, oldest: null };
     const from = top > PAGE ? top - BigInt(PAGE - 1) : 1n;
     try {
       return { blocks: await range(from, top), oldest: null };
     } catch (error) {
-      const { oldest } = await readHeaders(ledger, { limit: 1, signal });
-      if (oldest <= from) throw error;
+      const oldest = error instanceof RemovedError && error.firstKept;
+      if (!oldest || oldest <= from) throw error;
       return { blocks: await range(oldest, top), oldest };
     }
   }

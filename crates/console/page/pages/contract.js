@@ -40,7 +40,8 @@ const totalsCard = ({ totals }, replica) =>
 /** @param {RecentCalls} recent @param {string} replica @param {ReturnType<typeof senderView>} sender */
 function callsCard({ calls, unproven }, replica, sender) {
   const others =
-    unproven > 0 && `${replica} lists ${count(unproven, "call")} without a receipt, which pruning can cause. `;
+    unproven > 0 &&
+    `${replica} lists ${count(unproven, "call")} without a receipt, which pruning or a repair can cause. `;
   if (calls.length === 0) {
     const none = "The replicas report no call. Each remembers only those since its start.";
     return card("Recent calls", reported(), empty(others || none));

@@ -6,7 +6,7 @@ import { h } from "../ui/dom.js";
 import { button, card, empty, notice, reported, table, verified } from "../ui/parts.js";
 import { address } from "../ui/routes.js";
 import { storedPreview } from "../ui/sealed.js";
-import { Task, causeOf, forbidden } from "../ui/task.js";
+import { STILL_FETCHING, Task, causeOf, forbidden, isOnItsWay } from "../ui/task.js";
 import { age, moment, number } from "../ui/words.js";
 import { reopenedFrom } from "./reopened.js";
 
@@ -69,7 +69,9 @@ export function historyCard(subject, search, unit, sender) {
           writes.length > 0
             ? table("writes", ["Block", "How", "Value", "Sender", "Age"], writes.map(row))
             : !task.isBusy && !task.error && empty("No write was found."),
-          Boolean(task.error) && notice("fault", "The search has stopped.", causeOf(task.error)),
+          isOnItsWay(task.error)
+            ? notice("hint", "The search cannot go on yet.", STILL_FETCHING)
+            : Boolean(task.error) && notice("fault", "The search has stopped.", causeOf(task.error)),
           h("footer", null, progress()),
         );
 }

@@ -1,10 +1,10 @@
 // One transaction: its outcome, its operations and the proof of both.
 
 import { provenView } from "../proof/proven.js";
-import { ReadDeniedError, fromHex, fromUtf8, verifyProof } from "../sdk/index.js";
+import { ClientError, ReadDeniedError, fromHex, fromUtf8, verifyProof } from "../sdk/index.js";
 import { redraw } from "../ui/dom.js";
 import { button, heading, saveButton } from "../ui/parts.js";
-import { Task } from "../ui/task.js";
+import { ON_ITS_WAY, Task } from "../ui/task.js";
 import { reopenedFrom } from "./reopened.js";
 
 const FILE_NAME = "receipt.json";
@@ -18,6 +18,8 @@ export function transactionPage({ live, subject, query, signal }) {
     if (!/^[0-9a-f]{64}$/i.test(subject)) throw new Error("a transaction’s id has 64 hex digits");
     const outcome = await ledger.outcome(fromHex(subject.toLowerCase()), { signal });
     if (outcome.kind === "unknown" && outcome.isReadDenied) throw new ReadDeniedError(outcome.why);
+    if (outcome.kind === "unknown" && outcome.code === ON_ITS_WAY)
+      throw new ClientError(outcome.why, { code: ON_ITS_WAY });
     if (outcome.kind !== "committed" && outcome.kind !== "failed") return null;
     // The page draws what the file proves that the user would save.
     const text = outcome.receipt.toFile();

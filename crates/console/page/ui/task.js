@@ -1,6 +1,6 @@
 // Work whose result a page shows: under way, failed with its cause, or done.
 
-import { ReadDeniedError } from "../sdk/index.js";
+import { ClientError, ReadDeniedError } from "../sdk/index.js";
 import { h, redraw } from "./dom.js";
 import { button, notice } from "./parts.js";
 import { sentence } from "./words.js";
@@ -15,6 +15,13 @@ export const rewordErrors = (how) => void (reword = how);
 
 /** @param {unknown} error */
 export const causeOf = (error) => reword(sentence(error instanceof Error ? error.message : String(error)));
+
+/** The code of an answer that waits for blocks which the replicas still fetch. */
+export const ON_ITS_WAY = "Q0503";
+export const STILL_FETCHING = "The replicas are still fetching blocks from their peers.";
+
+/** @param {unknown} error */
+export const isOnItsWay = (error) => error instanceof ClientError && error.code === ON_ITS_WAY;
 
 /** Says that the console's key may not read `what` on this private ledger. @param {string} what @param {unknown} error */
 export function forbidden(what, error) {
@@ -63,11 +70,9 @@ export class Task {
     if (this.#done) return view(this.#done.value);
     if (this.isBusy) return h("p.empty.busy", { role: "status" }, `Reading ${what}…`);
     if (this.error instanceof ReadDeniedError) return forbidden(what, this.error);
-    return notice(
-      "fault",
-      `Cannot show ${what}.`,
-      causeOf(this.error),
-      button("Try again", () => this.run()),
-    );
+    const again = button("Try again", () => this.run());
+    return isOnItsWay(this.error)
+      ? notice("hint", `Cannot show ${what} yet.`, STILL_FETCHING, again)
+      : notice("fault", `Cannot show ${what}.`, causeOf(this.error), again);
   }
 }

@@ -1,7 +1,7 @@
 // The calls of one contract, from verified blocks.
-import { newestBlock } from "../ledger/blocks.js";
 import { Loops } from "../streams/loop.js";
 import { sharedBlocks } from "../streams/shared.js";
+import { nextHeight } from "../streams/strays.js";
 import { decodeJson } from "./payloads.js";
 
 /** @import { Block } from "../ledger/blocks.js" */
@@ -61,8 +61,7 @@ export class Calls {
   async #begin() {
     const scope = this.#loops.scope();
     try {
-      const newest = () => this.#core.within({ signal: scope.signal }, (signal) => newestBlock(this.#core, signal));
-      return (this.#next = (this.#next ?? (await newest()).height + 1n) || 1n);
+      return (this.#next = (this.#next ?? (await nextHeight(this.#core, scope.signal))) || 1n);
     } finally {
       scope.end();
     }

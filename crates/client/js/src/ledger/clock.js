@@ -1,5 +1,5 @@
 // The time as the gateways and the ledger see it.
-import { ClientError } from "../errors.js";
+import { ClientError, OTHER_LEDGER } from "../errors.js";
 import { equal, hex } from "../format/bytes.js";
 import { Inbox } from "../wire/waiting.js";
 import { TimeUp } from "./hedging.js";
@@ -61,7 +61,7 @@ export class Clock {
       if (ours.length === 0 && all.length >= needed) {
         const theirs = hex(all[0].ledgerId.subarray(0, 32));
         throw new ClientError(`the gateways have the ledger ${theirs}, but the genesis is of ${hex(trust.ledger)}`, {
-          code: "Q0303",
+          code: OTHER_LEDGER,
         });
       }
       if (ours.length >= needed) this.#adopt(ours, needed);

@@ -118,7 +118,7 @@ async function fetchGenesis(parts, id, outer) {
   // Until one gateway has sent the genesis, all are needed.
   for (const gateway of parts.gateways) gateway.known = { gateways: [], faults: 0, timeoutMs: parts.timeoutMs };
   try {
-    return await firstValid({ gateways: parts.gateways, faults: parts.gateways.length }, ask, scope.signal);
+    return await firstValid({ ...parts, faults: parts.gateways.length }, ask, scope.signal);
   } catch (error) {
     for (const gateway of parts.gateways) gateway.close();
     throw error;

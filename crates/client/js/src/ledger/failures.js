@@ -1,5 +1,13 @@
 // Conclusions from the failures of several gateways, of which some may be down or lie.
-import { ClientError, FALSE_ANSWER, ProofError, ReadDeniedError, RemovedError, TooOldError } from "../errors.js";
+import {
+  ClientError,
+  FALSE_ANSWER,
+  ON_ITS_WAY,
+  ProofError,
+  ReadDeniedError,
+  RemovedError,
+  TooOldError,
+} from "../errors.js";
 import { NoAnswerError } from "../wire/grpc.js";
 
 /** @typedef {NoAnswerError | ProofError} Failure */
@@ -31,6 +39,39 @@ export function isAgreed(count, gateways, faults) {
  */
 export function saysRemoved(error) {
   return error instanceof NoAnswerError && (error.reason === "BLOCK_PRUNED" || error.reason === "ENTRY_PRUNED");
+}
+
+/**
+ * Whether a gateway lacks a block for now: it is damaged there, or has yet to arrive.
+ * @param {Error} error
+ */
+export function saysOnItsWay(error) {
+  return error instanceof NoAnswerError && error.reason === "BLOCK_DAMAGED";
+}
+
+/**
+ * Whether a gateway has given an answer that waiting does not change.
+ * @param {Error} error
+ */
+export function isRefusal(error) {
+  return hasStatus(error, "NOT_FOUND", "OUT_OF_RANGE", "FAILED_PRECONDITION", "UNAUTHENTICATED");
+}
+
+/**
+ * Whether a block may still come, if some gateways are `awaiting` it and others are `refusing` it for good. One that
+ * awaits it is enough. But a liar must not hold back a final answer for ever, so a quorum overrules up to f.
+ * @param {number} awaiting @param {number} refusing @param {number} faults
+ */
+export function mayCome(awaiting, refusing, faults) {
+  return awaiting > (refusing > 2 * faults ? faults : 0);
+}
+
+/**
+ * Whether the failures show that the client should wait for a block.
+ * @param {Failure[]} failures @param {number} faults
+ */
+export function isOnItsWay(failures, faults) {
+  return mayCome(failures.filter(saysOnItsWay).length, failures.filter(isRefusal).length, faults);
 }
 
 /**
@@ -107,6 +148,10 @@ function withoutLies(failures, gateways, faults) {
   const why = summary(failures);
   const count = (/** @type {NoAnswerError["status"]} */ status) =>
     failures.filter((one) => hasStatus(one, status)).length;
+  if (isOnItsWay(failures, faults)) {
+    const what = `a block is still on its way to the gateways (${ON_ITS_WAY}), so try again later`;
+    return new ClientError(`${what}: ${why}`, { code: ON_ITS_WAY });
+  }
   if (isAgreed(failures.filter(saysRemoved).length, gateways, faults)) {
     const error = new RemovedError(`no gateway has the block any more (Q0509): ${why}`);
     return Object.assign(error, { firstKept: firstKept(failures) });

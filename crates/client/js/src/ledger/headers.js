@@ -2,7 +2,7 @@
 import { ProofError } from "../errors.js";
 import { Certificate, Header } from "../format/header.js";
 import { MAX_LINKS } from "../proof/trust.js";
-import { caughtLie, conclusion, hasStatus } from "./failures.js";
+import { caughtLie, conclusion, hasStatus, isOnItsWay } from "./failures.js";
 import { race } from "./hedging.js";
 
 /** @import { Headers } from "../wire/messages.js" */
@@ -38,22 +38,26 @@ const BLOCKS_AT_ONCE = 4;
  */
 export async function readHeaders(core, { from, limit, prefer }, signal) {
   const known = core.height;
-  /** @type {HeaderPage[]} */
-  const pages = [];
+  /** @type {Map<Gateway, HeaderPage>} */
+  const pages = new Map();
   /** @param {Gateway} gateway @param {AbortSignal} signal */
   async function ask(gateway, signal) {
     const page = await provenPage(core, gateway, from, limit, signal);
     const isBehind = from === 0n ? top(page) < known : top(page) === 0n && from <= known;
+    const others = pages.size - Number(pages.has(gateway));
     // Nothing proves that there is no newer block. Unless the caller has chosen the gateway, f + 1 are heard.
-    const isUnconfirmed = (from === 0n || top(page) === 0n) && !prefer && pages.length < core.faults;
-    pages.push(page);
+    const isUnconfirmed = (from === 0n || top(page) === 0n) && !prefer && others < core.faults;
+    pages.set(gateway, page);
     if (!isBehind && !isUnconfirmed) return;
     throw gateway.error("FAILED_PRECONDITION", "it has no newer block");
   }
   const result = await race(core, ask, signal, { prefer });
-  if ("failures" in result && pages.length === 0) throw conclusion(result.failures, core.gateways.length, core.faults);
-  const best = pages.reduce((best, page) => (top(page) > top(best) ? page : best));
-  const lie = "failures" in result && top(best) === 0n && pages.length <= core.faults && caughtLie(result.failures);
+  if ("failures" in result) {
+    const isAwaited = from > 0n && isOnItsWay(result.failures, core.faults);
+    if (pages.size === 0 || isAwaited) throw conclusion(result.failures, core.gateways.length, core.faults);
+  }
+  const best = [...pages.values()].reduce((best, page) => (top(page) > top(best) ? page : best));
+  const lie = "failures" in result && top(best) === 0n && pages.size <= core.faults && caughtLie(result.failures);
   if (lie) throw lie;
   return best;
 }

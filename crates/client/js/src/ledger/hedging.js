@@ -1,11 +1,12 @@
 // Gets one valid answer from gateways that may be down, slow or lying.
 import { ClientError } from "../errors.js";
-import { Inbox, Scope, onProgress, progress, stepLimitMs } from "../wire/waiting.js";
-import { conclusion, hasStatus, isFailure } from "./failures.js";
+import { Inbox, Scope, onProgress, progress, sleep, stepLimitMs } from "../wire/waiting.js";
+import { conclusion, isFailure, isOnItsWay, isRefusal } from "./failures.js";
 import { PATIENCE_MS } from "./gateway.js";
 
 /** @import { Failure } from "./failures.js" */
 /** @import { Gateway } from "./gateway.js" */
+/** @import { Known } from "./patience.js" */
 /**
  * @typedef {object} Hedging
  * @property {number} [hedgeMs] After this time without an answer, the next gateway is asked too.
@@ -15,6 +16,8 @@ import { PATIENCE_MS } from "./gateway.js";
  */
 
 const HEDGE_MS = 300;
+/** The pause before gateways are asked again for a block that is on its way. It doubles each time. */
+export const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [200, 2_000];
 /** A gateway that has delivered a part of a long answer gets this long for the next. */
 export const DELIVERING_HEDGE_MS = 5_000;
 
@@ -30,7 +33,7 @@ export function honestFirst(/** @type {Gateway[]} */ gateways, /** @type {Gatewa
 /**
  * Like `race`, but returns the answer itself, or throws what the failures amount to.
  * @template T
- * @param {{ gateways: Gateway[], faults: number }} known
+ * @param {Known} known
  * @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask
  * @param {AbortSignal} signal
  * @param {Hedging} [hedging]
@@ -42,15 +45,44 @@ export async function firstValid(known, ask, signal, hedging) {
 }
 
 /**
- * Asks one gateway, and another whenever an answer is slow or invalid, until `ask` accepts one.
+ * Asks one gateway, and another whenever an answer is slow or invalid, until `ask` accepts one. While a block is on
+ * its way, it asks them all again, until the call's time is up.
  * @template T
- * @param {{ gateways: Gateway[], faults: number }} known
+ * @param {Known} known
+ * @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask
+ * @param {AbortSignal} signal
+ * @param {Hedging} [hedging]
+ */
+export async function race(known, ask, signal, hedging) {
+  // The timeout behind `signal` would not do: each round may make the same progress, which restarts it.
+  const end = performance.now() + stepLimitMs(signal, known.timeoutMs);
+  let result = await round(known, ask, signal, hedging);
+  for (let pauseMs = MIN_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    const leftMs = end - performance.now();
+    if ("found" in result || !isOnItsWay(result.failures, known.faults) || leftMs <= 0) return result;
+    try {
+      await sleep(Math.min(pauseMs, leftMs), signal);
+    } catch (error) {
+      if (error instanceof TimeUp) return result;
+      throw error;
+    }
+    const next = await round(known, ask, signal, hedging);
+    // A round that the timeout has cut short has not heard all gateways.
+    if ("failures" in next && signal.aborted) return result;
+    result = next;
+  }
+}
+
+/**
+ * Asks each gateway at most once.
+ * @template T
+ * @param {Known} known
  * @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask
  * @param {AbortSignal} signal
  * @param {Hedging} [hedging]
  * @returns {Promise<{ gateway: Gateway, found: T } | { failures: Failure[] }>}
  */
-export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_MS, waitMs = 0, prefer, due } = {}) {
+async function round({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_MS, waitMs = 0, prefer, due } = {}) {
   const [others, scope] = [honestFirst(gateways, prefer), new Scope(signal)];
   /** @type {Inbox<{ gateway: Gateway, found: T } | { gateway: Gateway, error: unknown }>} */
   const inbox = new Inbox();
@@ -98,11 +130,6 @@ export async function race({ gateways, faults }, ask, signal, { hedgeMs = HEDGE_
   }
   for (const late of asked) failures.push(late.silence("its answer did not arrive in time"));
   return { failures };
-}
-
-/** @param {Failure} failure */
-function isRefusal(failure) {
-  return hasStatus(failure, "NOT_FOUND", "OUT_OF_RANGE", "FAILED_PRECONDITION", "UNAUTHENTICATED");
 }
 
 /**

@@ -68,7 +68,8 @@ import { INSPECT, toJson, withJson } from "../json-form.js";
  */
 /** @typedef {Committed | Failed | Superseded | Expired | Rejected | Refused | Unknown} Outcome */
 /**
- * No gateway has sent a receipt for the id. With `isReadDenied`, they say that the key may not read it.
+ * No gateway has sent a receipt for the id. With `isReadDenied`, they say that the key may not read it. With the
+ * `code` Q0503, blocks that may have it were still on their way when the call ended.
  * @typedef {Omit<Unknown, "signed"> & { signed: null, isReadDenied: boolean }} NotFound
  */
 
@@ -175,9 +176,8 @@ export function unknown(signed, why) {
   return printable({ kind: "unknown", txid: signed.id, code: "Q0504", why, signed, unproven: ["why"] });
 }
 
-/** @param {Uint8Array} txid @param {string} why @returns {NotFound} */
-export function notFound(txid, why, isReadDenied = false) {
-  const said = { why, isReadDenied };
+/** @param {Uint8Array} txid @param {{ why: string, isReadDenied: boolean, code?: string }} said @returns {NotFound} */
+export function notFound(txid, said) {
   return printable({ kind: "unknown", txid, code: "Q0504", ...said, signed: null, unproven: Object.keys(said) });
 }
 

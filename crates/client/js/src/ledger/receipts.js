@@ -1,9 +1,9 @@
 // Checks what gateways say about a transaction, and finds the outcome of one by its id.
-import { InputError, ProofError, meaning } from "../errors.js";
+import { InputError, ON_ITS_WAY, ProofError, meaning } from "../errors.js";
 import { equal, fromHex, isBytes } from "../format/bytes.js";
 import { Receipt } from "../proof/receipt.js";
 import { sleep } from "../wire/waiting.js";
-import { caughtLie, hasStatus, isAgreed, saysReadDenied, summary } from "./failures.js";
+import { caughtLie, hasStatus, isAgreed, isOnItsWay, saysReadDenied, summary } from "./failures.js";
 import { race } from "./hedging.js";
 import { executed, notFound, superseded } from "./outcome.js";
 
@@ -101,6 +101,7 @@ export async function findOutcome(core, txid, waitMs, signal) {
       }
       // The transport may have shortened the wait.
       if (unknown && end - performance.now() > REPEAT_MS) await sleep(REPEAT_MS, signal);
+      else if (unknown?.why.endsWith(`(${ON_ITS_WAY})`)) throw gateway.error("DATA_LOSS", unknown.why);
       else throw gateway.error("NOT_FOUND", refused ? meaning(refused.code) : (unknown?.why ?? "it has no receipt"));
     }
   }
@@ -111,5 +112,6 @@ export async function findOutcome(core, txid, waitMs, signal) {
   const lie = unaware.length <= core.faults && caughtLie(result.failures);
   if (lie) throw lie;
   const isReadDenied = isAgreed(result.failures.filter(saysReadDenied).length, core.gateways.length, core.faults);
-  return notFound(txid, summary(result.failures), isReadDenied);
+  const awaited = isOnItsWay(result.failures, core.faults) && { code: ON_ITS_WAY };
+  return notFound(txid, { why: summary(result.failures), isReadDenied, ...awaited });
 }

@@ -3,7 +3,7 @@ import { ProofError, isCode } from "../errors.js";
 import { BUDGET_EXHAUSTED } from "../format/results.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, sleep } from "../wire/waiting.js";
-import { summary } from "./failures.js";
+import { mayCome, summary } from "./failures.js";
 import { overBudget, refused, rejected, unknown } from "./outcome.js";
 import { hasFlaw, provenOutcome, provenSuperseded } from "./receipts.js";
 
@@ -29,6 +29,8 @@ export class Submission {
   #inbox = new Inbox();
   #waiting = /** @type {Set<Gateway>} */ (new Set());
   #busy = /** @type {Set<Gateway>} */ (new Set());
+  /** Those whose last answer was that they are not ready, as for a transaction whose block is on its way. */
+  #notReady = /** @type {Set<Gateway>} */ (new Set());
   #attempts = /** @type {Map<Gateway, number>} */ (new Map());
   #refusals = /** @type {Map<Gateway, string>} */ (new Map());
   #failures = /** @type {Map<Gateway, Error>} */ (new Map());
@@ -103,6 +105,7 @@ export class Submission {
   /** @param {Gateway} gateway @param {Answer} answer @param {AbortSignal} signal @returns {Promise<Outcome>} */
   async #read(gateway, answer, signal) {
     const [core, signed] = [this.#core, this.#signed];
+    this.#notReady.delete(gateway);
     if (answer.receipt) return provenOutcome(core, gateway, answer.receipt, signal, signed.id, signed);
     if (answer.superseded) return provenSuperseded(core, gateway, answer.superseded, signal, signed);
     if (answer.refused) return this.#onRefused(gateway, answer.refused, signal);
@@ -126,6 +129,7 @@ export class Submission {
     const mayBeBehind = code === OUTSIDE_WINDOW && performance.now() < this.#begun + WINDOW_DOUBT_MS;
     if (code === BUSY || code === NOT_READY || mayBeBehind) {
       if (code === BUSY) this.#busy.add(gateway);
+      if (code === NOT_READY) this.#notReady.add(gateway);
       await sleep(Math.min(retryAfterMs, MAX_PAUSE_MS), signal);
     } else {
       this.#refusals.set(gateway, code);
@@ -150,8 +154,12 @@ export class Submission {
     const { gateways, faults } = this.#core;
     const by = (/** @type {string} */ code) => gateways.filter((one) => this.#refusals.get(one) === code);
     const isDown = (/** @type {unknown} */ error) => error instanceof NoAnswerError && error.isSilence;
-    // Another gateway may still have a block that some have pruned.
-    const hasHeardAll = gateways.every((one) => this.#refusals.has(one) || isDown(this.#failures.get(one)));
+    // Another gateway may still have a block that some have pruned, or get it.
+    const others = gateways.filter((one) => !this.#refusals.has(one));
+    const awaiting = others.filter((one) => this.#notReady.has(one));
+    const hasHeardAll =
+      others.every((one) => awaiting.includes(one) || isDown(this.#failures.get(one))) &&
+      !mayCome(awaiting.length, by(PRUNED).length, faults);
     const code = [...this.#refusals.values()]
       .sort((a, b) => by(b).length - by(a).length)
       .find(

@@ -3,7 +3,9 @@
 import { ProofError } from "../errors.js";
 import { equal } from "../format/bytes.js";
 import { checkedBlock, provenHeader } from "../ledger/blocks.js";
+import { hasStatus, isFailure } from "../ledger/failures.js";
 import { sleep } from "../wire/waiting.js";
+import { certifiedHeight, isStray } from "./strays.js";
 
 /** @import { Block } from "../ledger/blocks.js" */
 /** @import { Gateway } from "../ledger/gateway.js" */
@@ -24,11 +26,25 @@ const [MAX_UNPROVEN_BYTES, MAX_UNPROVEN_BLOCKS] = [32 << 20, 256];
  * @returns {AsyncGenerator<Block[], Block[]>}
  */
 export async function* provenRuns(core, gateway, height, signal) {
+  try {
+    return yield* runs(core, gateway, height, signal);
+  } catch (error) {
+    if (!isFailure(error) || isStray(error) || hasStatus(error, "UNAVAILABLE", "DEADLINE_EXCEEDED", "DATA_LOSS"))
+      throw error;
+    // A call outlasts a broken connection, so another ledger may have refused it, or sent its own blocks.
+    const later = await certifiedHeight(core, gateway, signal).catch((failure) => failure);
+    throw isStray(later) ? later : error;
+  }
+}
+
+/**
+ * @param {Core} core @param {Gateway} gateway @param {bigint} height @param {AbortSignal} signal
+ * @returns {AsyncGenerator<Block[], Block[]>}
+ */
+async function* runs(core, gateway, height, signal) {
   const method = core.transport.streams === false ? "GetBlock" : "Subscribe";
   const answers =
-    method === "Subscribe"
-      ? gateway.stream("Subscribe", { fromHeight: height }, signal)
-      : polled(gateway, height, signal);
+    method === "Subscribe" ? subscribed(core, gateway, height, signal) : polled(core, gateway, height, signal);
   /** @type {Block[]} */
   let run = [];
   let bytes = 0;
@@ -66,14 +82,16 @@ export function checkHash({ header }, proven) {
   if (!equal(header.hash, proven)) throw new ProofError(`its block ${header.height} is not the certified one`, "links");
 }
 
-/**
- * @param {Gateway} gateway
- * @param {bigint} height
- * @param {AbortSignal} signal
- */
-async function* polled(gateway, height, signal) {
+/** @param {Core} core @param {Gateway} gateway @param {bigint} height @param {AbortSignal} signal */
+async function* subscribed(core, gateway, height, signal) {
+  await certifiedHeight(core, gateway, signal);
+  yield* gateway.stream("Subscribe", { fromHeight: height }, signal);
+}
+
+/** @param {Core} core @param {Gateway} gateway @param {bigint} height @param {AbortSignal} signal */
+async function* polled(core, gateway, height, signal) {
   for (;;) {
-    const { certified } = await gateway.call("GetStatus", {}, signal);
+    const certified = await certifiedHeight(core, gateway, signal);
     while (height <= certified) {
       const asked = [];
       while (height <= certified && asked.length < POLLED_AT_ONCE) {

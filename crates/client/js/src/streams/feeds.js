@@ -3,21 +3,23 @@
 // A gateway that is slow on purpose looks just like a slow link with a large block. So the client does not interrupt
 // a stream that is behind. It lets a second gateway race against the first, and keeps the one that delivers sooner.
 
-import { ClientError, ReadDeniedError, RemovedError } from "../errors.js";
+import { ClientError, OTHER_LEDGER, ReadDeniedError, RemovedError } from "../errors.js";
 import {
   caughtLie,
   firstKept,
   hasStatus,
   isAgreed,
   isFailure,
+  isOnItsWay,
   saysReadDenied,
   saysRemoved,
   summary,
 } from "../ledger/failures.js";
-import { honestFirst } from "../ledger/hedging.js";
+import { MAX_PAUSE_MS, MIN_PAUSE_MS, honestFirst } from "../ledger/hedging.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, onAbort, sleep } from "../wire/waiting.js";
 import { provenRuns } from "./feed.js";
+import { certifiedHeight, isOutvoted, isStray } from "./strays.js";
 
 /** @import { Block } from "../ledger/blocks.js" */
 /** @import { Failure } from "../ledger/failures.js" */
@@ -35,7 +37,6 @@ const [PATIENCE_MS, MAX_OWED_MS] = [8_000, 300_000];
 const SHORT_STREAM_MS = 10_000;
 // If gateways have pruned a block, those that cannot be reached have this long to return with it.
 const REMOVED_GRACE_MS = 1_000;
-const RETRY_DELAY_MS = 200;
 
 /** No gateway sends the next block. A new loop over the same stream tries again. */
 export class BlocksError extends ClientError {
@@ -45,18 +46,20 @@ export class BlocksError extends ClientError {
    * @param {bigint} height
    * @param {Failure[]} failures
    * @param {boolean} isRemoved
+   * @param {boolean} [isReplaced] Whether the gateways serve another ledger.
    */
-  constructor(height, failures, isRemoved) {
+  constructor(height, failures, isRemoved, isReplaced = false) {
     const lie = caughtLie(failures);
     const isDenied = failures.some((one) => hasStatus(one, "UNAUTHENTICATED"));
-    const code = lie?.code ?? (isRemoved ? RemovedError.CODE : isDenied ? ReadDeniedError.CODE : undefined);
+    const refusal = isRemoved ? RemovedError.CODE : isDenied ? ReadDeniedError.CODE : undefined;
+    const code = isReplaced ? OTHER_LEDGER : (lie?.code ?? refusal);
     const fix = code === ReadDeniedError.CODE && failures.some(saysReadDenied) ? `; ${GRANT_BLOCKS}` : "";
     super(`no gateway sends block ${height}${code ? ` (${code})` : ""}: ${summary(failures)}${fix}`, {
       code,
       ...(lie && { cause: lie }),
     });
     this.height = height;
-    /** Whether f + 1 gateways, or all that the client knows, say that they have pruned the block. */
+    /** Whether f + 1 gateways, or all that the client knows, say that they have pruned the block, and it cannot come. */
     this.isRemoved = isRemoved;
     /** How many gateways say so. */
     this.removedBy = failures.filter(saysRemoved).length;
@@ -74,8 +77,9 @@ export class BlocksError extends ClientError {
  * @property {number} opened
  * @property {boolean} isReading
  *
- * @typedef {Map<Gateway, bigint>} Heights The certified height of each gateway that answers.
- * @typedef {{feed: Feed, run: Block[]} | {feed: Feed, error: unknown} | {heights: Heights}} News
+ * @typedef {Map<Gateway, bigint>} Heights The certified height of each gateway that answers for this ledger.
+ * @typedef {Map<Gateway, Failure>} Strays The gateways that serve another ledger.
+ * @typedef {{feed: Feed, run: Block[]} | {feed: Feed, error: unknown} | {heights: Heights, strays: Strays}} News
  */
 
 /** Each feed reads at most one run ahead of the caller. All work ends with `signal`. */
@@ -96,6 +100,7 @@ export class Feeds {
   // For how long others have had the next block, and when a gateway with a feed last showed that it works.
   #owedMs = 0;
   #served = 0;
+  #pauseMs = MIN_PAUSE_MS;
 
   /**
    * @param {Core} core
@@ -112,12 +117,13 @@ export class Feeds {
   async receive() {
     this.#served = performance.now();
     this.#owedMs = 0;
+    this.#pauseMs = MIN_PAUSE_MS;
     this.#failures.clear();
     for (;;) {
       if (this.#feeds.length === 0) await this.#replace();
       const news = await this.#wait();
       if (news === undefined) this.#survey();
-      else if ("heights" in news) this.#compare(news.heights);
+      else if ("heights" in news) this.#compare(news.heights, news.strays);
       else if (!this.#feeds.includes(news.feed)) continue;
       else if ("error" in news) this.#fail(news.feed, news.error);
       else {
@@ -190,7 +196,8 @@ export class Feeds {
 
   /**
    * Opens a feed at a gateway that has not failed. Nodes end all streams when the members change, so all gateways can
-   * fail briefly at once. They get further chances until the client's timeout.
+   * fail briefly at once. They get further chances until the client's timeout. A block that is on its way is awaited
+   * without a limit, like one that the ledger has yet to make.
    */
   async #replace() {
     for (;;) {
@@ -199,12 +206,20 @@ export class Feeds {
       const next = honestFirst(gateways).find((gateway) => !this.#failures.has(gateway));
       if (next) return this.#open(next);
       const failures = gateways.flatMap((gateway) => this.#failures.get(gateway) ?? []);
-      const isRemoved = isAgreed(failures.filter(saysRemoved).length, failures.length, faults);
-      const limitMs = isRemoved ? Math.min(timeoutMs, REMOVED_GRACE_MS) : timeoutMs;
-      if (!failures.some(mayPass) || performance.now() > this.#served + limitMs) {
-        throw new BlocksError(this.#height, failures, isRemoved);
+      if (isOnItsWay(failures, faults)) {
+        await sleep(this.#pauseMs, this.#signal);
+        this.#pauseMs = Math.min(2 * this.#pauseMs, MAX_PAUSE_MS);
+        this.#served = performance.now();
+      } else {
+        const strays = failures.filter(isStray).length;
+        const isRemoved = isAgreed(failures.filter(saysRemoved).length, failures.length, faults);
+        const isReplaced = isAgreed(strays, failures.length, faults) && failures.every(isStrayOrDown);
+        const limitMs = isRemoved ? Math.min(timeoutMs, REMOVED_GRACE_MS) : timeoutMs;
+        if (strays === failures.length || !failures.some(mayPass) || performance.now() > this.#served + limitMs) {
+          throw new BlocksError(this.#height, failures, isRemoved, isReplaced);
+        }
+        await sleep(MIN_PAUSE_MS, this.#signal);
       }
-      await sleep(RETRY_DELAY_MS, this.#signal);
       for (const [gateway, failure] of this.#failures) if (mayPass(failure)) this.#failures.delete(gateway);
     }
   }
@@ -217,22 +232,35 @@ export class Feeds {
     const scope = new Scope(this.#signal).limit(PERIOD_MS, () => new ClientError("the period is over"));
     /** @type {Heights} */
     const heights = new Map();
-    const ask = async (/** @type {Gateway} */ gateway) =>
-      heights.set(gateway, (await gateway.call("GetStatus", {}, scope.signal)).certified);
-    void Promise.allSettled(this.#core.gateways.map(ask)).then(() => (scope.end(), this.#inbox.put({ heights })));
+    /** @type {Strays} */
+    const strays = new Map();
+    const ask = (/** @type {Gateway} */ gateway) =>
+      certifiedHeight(this.#core, gateway, scope.signal).then(
+        (height) => heights.set(gateway, height),
+        (error) => isStray(error) && strays.set(gateway, error),
+      );
+    void Promise.all(this.#core.gateways.map(ask)).then(() => (scope.end(), this.#inbox.put({ heights, strays })));
   }
 
   /**
    * Begins the next period. If another gateway claims to have the next block, it joins the race.
    * @param {Heights} heights
+   * @param {Strays} strays
    */
-  #compare(heights) {
+  #compare(heights, strays) {
     const { waitedMs, hasAdvanced } = this.#period;
     this.#period = { waitedMs: 0, hasAdvanced: false, isSurveying: false };
     for (const [gateway, failure] of this.#failures) {
       if (heights.has(gateway) && mayPass(failure)) this.#failures.delete(gateway);
     }
+    for (const feed of this.#feeds) if (strays.has(feed.gateway)) this.#close(feed);
+    for (const [gateway, failure] of strays) this.#failures.set(gateway, failure);
     const ahead = honestFirst([...heights.keys()]).filter((gateway) => (heights.get(gateway) ?? 0n) >= this.#height);
+    // A member that was left out of a reopening may still serve the old ledger, which makes no more blocks.
+    const isLeftBehind = !hasAdvanced && ahead.length === 0 && heights.size > 0;
+    if (isLeftBehind && isOutvoted(this.#core, strays.size, heights.size)) {
+      throw new BlocksError(this.#height, [...strays.values()], false, true);
+    }
     const isOwed = !hasAdvanced && isAgreed(ahead.length, heights.size, this.#core.faults);
     this.#owedMs = isOwed ? this.#owedMs + waitedMs : 0;
     if (ahead.length === 0) this.#races = { interval: 1, pause: 0 };
@@ -268,6 +296,11 @@ export class Feeds {
       this.#failures.set(gateway, gateway.silence("it does not answer"));
     }
   }
+}
+
+/** @param {Failure} failure */
+function isStrayOrDown(failure) {
+  return isStray(failure) || (failure instanceof NoAnswerError && failure.isSilence);
 }
 
 /**

@@ -1,12 +1,12 @@
 // Streams of blocks and of changes, without gaps or repetitions, whatever the gateways do.
 
 import { asBytes, asU64, equal } from "../format/bytes.js";
-import { newestBlock } from "../ledger/blocks.js";
 import { Inbox } from "../wire/waiting.js";
 import { reports } from "./expiring.js";
 import { Follower, wholeBlock } from "./follower.js";
 import { Loops } from "./loop.js";
 import { sharedBlocks } from "./shared.js";
+import { nextHeight } from "./strays.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { Core } from "../ledger/core.js" */
@@ -92,7 +92,7 @@ export class Stream {
     const inbox = new Inbox();
     void asking.then((found) => inbox.put(found));
     await inbox.next(BEGIN_WAIT_MS, signal);
-    this.#start = (await this.#core.within({ signal }, (signal) => newestBlock(this.#core, signal))).height + 1n;
+    this.#start = await nextHeight(this.#core, signal);
     return asking;
   }
 

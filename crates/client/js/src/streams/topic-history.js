@@ -1,6 +1,6 @@
 // Lists who appended to a topic, newest first.
 
-import { ClientError, RemovedError } from "../errors.js";
+import { ClientError, ON_ITS_WAY, RemovedError } from "../errors.js";
 import { asU64 } from "../format/bytes.js";
 import { decodeTopic, topicKey } from "../format/leaves.js";
 import { topicBytes } from "../format/operations.js";
@@ -135,7 +135,8 @@ export class TopicHistory {
       if ("found" in result) return result.found;
       throw conclusion(result.failures, core.gateways.length, core.faults);
     } catch (cause) {
-      throw isLacking ? new PartlyRemovedError("a gateway lacks the entry", { cause }) : cause;
+      const isAwaited = cause instanceof ClientError && cause.code === ON_ITS_WAY;
+      throw isLacking && !isAwaited ? new PartlyRemovedError("a gateway lacks the entry", { cause }) : cause;
     }
   }
 

@@ -1,5 +1,5 @@
 // Why a gateway has refused a call, from the `google.rpc.ErrorInfo` in the details of its status.
-import { isCode } from "../errors.js";
+import { ON_ITS_WAY, isCode } from "../errors.js";
 import { decodeMessage } from "./protobuf.js";
 
 /**
@@ -31,6 +31,7 @@ export function readRefusal(status, text, details) {
       firstKept: figure(/it has the blocks from (\d+) on/.exec(text)?.[1]),
     };
   }
+  if (status === "DATA_LOSS") return { reason: "BLOCK_DAMAGED", code: ON_ITS_WAY };
   if (status === "UNAUTHENTICATED") {
     const right = /roles lack the right to (.+)/.exec(text)?.[1];
     return { reason: right && "MISSING_RIGHT", code: "Q0304", right };

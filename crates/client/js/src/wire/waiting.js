@@ -55,7 +55,7 @@ export function onProgress(signal, listener, limitMs) {
 }
 
 /** @param {AbortSignal} signal */
-export const stepLimitMs = (signal) => steps.get(signal)?.limitMs ?? Infinity;
+export const stepLimitMs = (signal, otherwise = Infinity) => steps.get(signal)?.limitMs ?? otherwise;
 
 /**
  * Reports a step of work that grows with the data. The timeout and the hedge behind `signal` then begin again, so a
