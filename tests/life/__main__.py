@@ -66,8 +66,8 @@ def live(path: Path, seed: int, options: argparse.Namespace) -> tuple[bool, list
                 raise KeyboardInterrupt
     lines = [
         f"seed {seed} {'ok' if is_right else 'FAILED'} in {time.monotonic() - begun:.0f} s ({shape}): "
-        f"{len(story.effective)} of {len(plan)} steps took effect, {story.writes} writes, "
-        f"{story.full_checks} full checks"
+        f"{len(story.effective)} of {len(plan)} steps took effect, {len(story.during_repairs)} came during a repair, "
+        f"{story.writes} writes, {story.full_checks} full checks"
     ]
     if is_right and not options.keep:
         shutil.rmtree(program.folder)
@@ -102,6 +102,8 @@ def main() -> None:
     drawn = Counter(step.kind for _, plan, _ in results for step in plan)
     effective = Counter(kind for _, _, story in results for kind in story.effective)
     print("took effect:", ", ".join(f"{kind} {effective[kind]}/{drawn[kind]}" for kind in WEIGHTS if drawn[kind]))
+    during = Counter(kind for _, _, story in results for kind in story.during_repairs)
+    print("during a repair:", ", ".join(f"{kind} {during[kind]}" for kind in WEIGHTS if during[kind]) or "none")
     if failed := [str(seed) for seed, (is_right, _, _) in zip(chosen, results, strict=True) if not is_right]:
         sys.exit(f"{len(failed)} of {len(chosen)} lives failed: {' '.join(failed)}")
 

@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from .machines import RETAINED_BLOCKS, Site
+from .machines import Node, Site
 from .program import Refused
 from .promises import Broken, Check, Fences, Write, check_readable
 
@@ -75,12 +75,17 @@ class Clients:
             "contract call": self.call,
         }
 
-    def readers(self, gateways: list[str]) -> dict[str, Task]:
-        """Reads all that is owed. Each of `gateways` must have the keys and topics by itself."""
+    def readers(self, nodes: list[Node]) -> dict[str, Task]:
+        """Reads all that is owed. Each of `nodes`, or else all members together, must have the keys and topics."""
         tasks: dict[str, Task] = {"a range at the proxy": self.read_by_proxy}
-        for at in gateways:
+        readers: list[Node | None] = [*nodes] or [None]
+        for node in readers:
+            at = node.address if node else ""
             tasks[f"kv list {at}"] = partial(self.read_keys, at)
-            tasks |= {f"topic read {topic} {at}": partial(self.read_topic, topic, at) for topic in self.topics}
+            tasks |= {f"topic read {topic} {at}": partial(self.read_topic, topic, node) for topic in self.topics}
+        tasks |= {
+            f"topic read at {node.name}": partial(self.try_topic, node) for node in self.site.ledger.stalled()[:1]
+        }
         removals = self.site.ledger.owed.at("removals")
         return tasks | {f"the refusal of {removal.key}": partial(self.use_removed, removal) for removal in removals}
 
@@ -149,15 +154,28 @@ class Clients:
         found = {entry["key"]: entry["value"] for entry in listed["entries"]}
         check_local(self.site.ledger.owed.at("keys"), found, listed["first_height"])
 
-    def read_topic(self, topic: str, at: str, seconds: int) -> None:
-        ledger = self.site.ledger
-        pruned = max(ledger.owed.height(), ledger.listed) - RETAINED_BLOCKS if self.site.shape.prunes else 0
-        for run in ledger.owed.entries(topic, pruned):
-            indexes = [int(write.key) for write in run]
-            span = ["--from-index", min(indexes), "--limit", max(indexes) - min(indexes) + 1]
-            listed = self.site.ask("topic", "read", topic, *span, at=at, seconds=seconds).accepted()
+    def read_topic(self, topic: str, node: Node | None, seconds: int) -> None:
+        """Reads at `node`, or at all members, the entries that retention and the operator have left there."""
+        site, ledger = self.site, self.site.ledger
+        nodes, at = ([node], node.address) if node else (ledger.members, "")
+        serving = [one for one in nodes if not one.stalled] or nodes
+        for run in ledger.owed.entries(topic, min(map(site.forgone, serving))):
+            span = ["--from-index", run[0].key, "--limit", len(run)]
+            answer = site.ask("topic", "read", topic, *span, at=at, seconds=seconds)
+            if answer.exit and "Q0509" in answer.err:
+                # This answer is final. A write shows how far retention can have come.
+                self.put(seconds)
+                if any(run[0] in owed for owed in ledger.owed.entries(topic, max(map(site.forgone, nodes)))):
+                    check = Check.AWAITED if node and node.stalled else Check.TOPICS
+                    raise Broken(check, f"{run[0]} is gone at {at or 'all members'}: {answer.err}")
+            listed = answer.accepted()
             found = {str(entry["index"]): entry["entry"] for entry in listed["entries"]}
             check_local(run, found, listed["first_height"])
+
+    def try_topic(self, node: Node, _: int) -> None:
+        """A node under repair may put a reader off, but must not call an entry removed, or leave it out."""
+        with suppress(Refused):
+            self.read_topic(self.topics[self.acknowledged % len(self.topics)], node, 1)
 
     def use_removed(self, removal: Write, seconds: int) -> None:
         answer = self.site.ask("kv", "put", "guest", "back", key=removal.key, seconds=seconds)

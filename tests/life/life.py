@@ -13,6 +13,8 @@ from .promises import Broken, Check
 
 # These steps are transactions. Nobody would try them on a ledger that cannot commit.
 DECISIONS = ("add", "replace", "remove", "move", "promote", "revoke", "propose", "approve")
+# These begin on a ledger that is healthy, apart from its stalled members.
+CAREFUL = ("reopen-running", "stall-disk", "stall-add", "retire", "follow-sql", "watch")
 
 
 @dataclass
@@ -21,6 +23,8 @@ class Story:
 
     lines: list[str] = field(default_factory=list)
     effective: list[str] = field(default_factory=list)
+    # The steps that took effect, and came while a stalled member had a gap.
+    during_repairs: list[str] = field(default_factory=list)
     # How often all clients have worked, and have read all that is owed.
     full_checks: int = 0
     writes: int = 0
@@ -59,6 +63,7 @@ class Life:
                 self.clients.topics.append(f"topic{at}")
             self.take(step)
         self.story.lines.append("the end")
+        self.site.make_room()
         self.settle(self.operator.adviser.follow(), everywhere=True)
         self.site.program.check_crashes()
         self.story.check_effect(len(self.steps))
@@ -67,9 +72,10 @@ class Life:
         site, story, adviser = self.site, self.story, self.operator.adviser
         story.lines.append(f"{step!s:20}")
         site.program.note(f"==== {step}")
-        if (step.kind in DECISIONS and not self.commits) or (step.kind == "reopen-running" and not self.healthy):
+        if (step.kind in DECISIONS and not self.commits) or (step.kind in CAREFUL and not self.healthy):
             self.settle(adviser.follow())
         ledger = site.ledger
+        repairing = bool(ledger.repairing) or step.kind == "retire"
         ledger.marks.append(max(ledger.owed.height(), ledger.listed))
         with self.clients.working():
             if self.commits:
@@ -77,6 +83,7 @@ class Life:
             try:
                 story.lines[-1] += self.operator.take(step)[:200]
                 story.effective.append(step.kind)
+                story.during_repairs += [step.kind] * repairing
             except Refused as refusal:
                 story.lines[-1] += f"no effect: {refusal}"[:300]
             overlaps = step.overlaps and site.ledger is ledger
@@ -99,20 +106,22 @@ class Life:
             if self.check(why, everywhere):
                 with suppress(Refused):
                     if not ledger.backups:
-                        self.operator.back_up(0)
+                        self.operator.backups.begin(self.operator.member(0))
                     return
             why = self.operator.adviser.follow()
         raise Broken(Check.CLIENTS, "`why` exits with 0 again and again, but clients or the first backup fail")
 
     def check(self, why: Answer, everywhere: bool = False) -> bool:
         """What cannot be read while `why` reports a fault stays owed, so a later check reads it."""
-        site, clients = self.site, self.clients
+        site, clients, operator = self.site, self.clients, self.operator
         self.commits, self.healthy = why.exit in (0, 10), is_healthy(why) and not site.ledger.changing
         if not self.commits:
             return False
-        touched = [node.address for node in site.ledger.members if everywhere or not node.whole]
-        gateways = touched if touched and self.healthy else [""]
-        is_full = check_clients(clients.writers() | clients.readers(gateways), why, site.why, site.program.patience)
+        touched = [node for node in site.ledger.members if (everywhere or not node.whole) and not node.stalled]
+        tasks = clients.writers() | clients.readers(touched if self.healthy else []) | operator.followers.checks()
+        if self.healthy:
+            tasks |= operator.backups.repetitions()
+        is_full = check_clients(tasks, why, site.why, site.program.patience)
         if is_full and self.healthy:
             site.note_health()
         self.story.full_checks += is_full

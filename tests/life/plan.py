@@ -21,7 +21,7 @@ WEIGHTS = {
     "move": 4,
     "promote": 6,
     "revoke": 4,
-    "propose": 4,
+    "propose": 6,
     "approve": 12,
     "reopen": 2,
     "reopen-some": 2,
@@ -30,7 +30,19 @@ WEIGHTS = {
     "reopen-again": 3,
     "reopen-running": 2,
     "follow-why": 4,
+    "stall-disk": 8,
+    "stall-add": 4,
+    "retire": 3,
+    "follow-sql": 6,
+    "watch": 6,
+    "supply": 3,
+    "give-up": 3,
+    "make-room": 4,
 }
+# These steps need a stalled member: one that votes, but has no room to fetch its old blocks.
+NEED_STALL = ("follow-sql", "watch", "supply", "give-up", "make-room")
+# While there is one, these are likelier than the others.
+MEET_STALL = (*NEED_STALL, "retire", "back-up", "add", "replace", "remove", "promote", "propose", "approve")
 # After a step of the first kinds, those of the second are likelier, since they meet what it has left behind.
 SEQUELS = {
     "crash": "flip-state|flip-blocks|remove|move",
@@ -87,7 +99,7 @@ def draw(seed: int, length: int) -> tuple[Shape, list[Step]]:
     # Each life favours a few kinds, so that these meet more often than even odds would let them.
     weights = {kind: weight * dice.choices([1, 5], [3, 1])[0] for kind, weight in WEIGHTS.items()}
     steps: list[Step] = []
-    waiting, reopened = 0, False
+    waiting, reopened, stalled = 0, False, False
     for _ in range(length):
         possible = {
             "add": size < MOST_MEMBERS,
@@ -98,14 +110,22 @@ def draw(seed: int, length: int) -> tuple[Shape, list[Step]]:
             "reopen-again": reopened,
             "flip-topics": reopened,
             "follow-why": bool(steps) and steps[-1].overlaps,
+            "stall-disk": not stalled and (size > 2 or shape.standby),
+            "stall-add": not stalled and size < MOST_MEMBERS,
+            **dict.fromkeys(NEED_STALL, stalled),
+            # It takes a new disk for nearly every member.
+            "retire": size <= 4 and (stalled or size > 2 or shape.standby),
         }
         likely = "|".join(then for first, then in SEQUELS.items() if steps and re.fullmatch(first, steps[-1].kind))
-        odds = [weights[kind] * possible.get(kind, True) * (4 if kind in likely.split("|") else 1) for kind in weights]
+        favoured = [*likely.split("|"), *MEET_STALL * stalled]
+        odds = [weights[kind] * possible.get(kind, True) * (4 if kind in favoured else 1) for kind in weights]
         kind = dice.choices(list(weights), odds)[0]
         overlaps = dice.random() < {"crash": 0.9, "follow-why": 0}.get(kind, 0.5)
-        size += (kind == "add") - (kind == "remove")
+        number = int(dice.random() * 420)
+        size += (kind in ("add", "stall-add")) - (kind == "remove" or (kind == "retire" and number % 2 and size > 2))
+        stalled = kind.startswith("stall") or (stalled and kind not in ("retire", "make-room"))
         waiting += (kind == "propose") - (kind == "approve")
         if kind.startswith("reopen") and kind != "reopen-running":
-            waiting, reopened, overlaps = 0, True, False
-        steps.append(Step(kind, int(dice.random() * 420), overlaps))
+            waiting, reopened, stalled, overlaps = 0, True, False, False
+        steps.append(Step(kind, number, overlaps))
     return shape, steps

@@ -1,8 +1,9 @@
 """What a ledger owes its clients, and the checks of their answers against that. Does no IO."""
 
+import itertools
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Any
@@ -10,6 +11,11 @@ from typing import Any
 
 class Check(Enum):
     WRITES = "every acknowledged write is readable, or a command has named its loss"
+    TOPICS = "every acknowledged topic entry stays readable, unless retention or an operator gave it up"
+    GAPS = "`why` names the old blocks that a member lacks, and some member has them unless too much has failed"
+    AWAITED = "a member under repair calls nothing removed that it still wants"
+    BACKUPS = "a backup that exits with 0 has all blocks"
+    FOLLOWERS = "followers and watches wait for a repair, and miss nothing"
     FENCES = "fences only rise"
     REMOVALS = "removed keys stay removed, unless a command has named them"
     CLIENTS = "if `why` exits with 0, all clients work"
@@ -34,6 +40,18 @@ class Write:
     # Its block. The proxy names none, so its writes get that of the next write, which is no lower.
     height: int | None
 
+    def is_entry(self) -> bool:
+        return self.place.startswith("topic")
+
+
+@dataclass(frozen=True)
+class Holding:
+    """What `verify` has found in a folder."""
+
+    blocks: range = range(0)
+    # Whether it has the topic entries from before a reopening.
+    inherited: bool = False
+
 
 @dataclass
 class Owed:
@@ -53,11 +71,11 @@ class Owed:
     def height(self) -> int:
         return max([self.opening, *(write.height or 0 for write in self.writes)])
 
-    def entries(self, topic: str, pruned: int) -> list[list[Write]]:
-        """The runs of entries that outlast the pruning of all blocks up to `pruned`. Inherited ones are in no block."""
-        inherited = [write for write in self.at(topic) if (write.height or 0) <= self.opening]
-        own = [write for write in self.at(topic) if (write.height or 0) > max(self.opening, pruned)]
-        return [run for run in ([inherited, own] if pruned > self.opening else [inherited + own]) if run]
+    def entries(self, topic: str, forgone: int) -> list[list[Write]]:
+        """The unbroken runs of entries that outlast the blocks up to `forgone`. Inherited ones are in no block."""
+        kept = [write for write in self.at(topic) if not self.opening < (write.height or 0) <= forgone]
+        runs = itertools.groupby(enumerate(kept), lambda pair: int(pair[1].key) - pair[0])
+        return [[write for _, write in run] for _, run in runs]
 
     def check_count(self, count: int) -> None:
         """Each call of the contract returns how many it has had."""
@@ -65,10 +83,13 @@ class Owed:
         if calls and count <= int(calls[-1].value):
             raise Broken(Check.WRITES, f"the contract counts {count} after {calls[-1]}")
 
-    def reopened(self, report: Mapping[str, Any], latest: "Owed", held: int, end_at: int | None) -> "Owed":
+    def reopened(
+        self, report: Mapping[str, Any], latest: "Owed", held: int, end_at: int | None, holdings: Sequence[Holding]
+    ) -> "Owed":
         """What a successor of this ledger owes, after `reopen` has printed `report`.
 
         `latest` is the ledger that clients used last. The sources are known to hold the blocks up to `held`.
+        A topic that the report calls incomplete keeps the entries that are in `holdings`.
         """
         end = report["end_height"]
         if end < min(held, end_at or held):
@@ -76,9 +97,12 @@ class Owed:
         incomplete = {topic["topic"] for topic in report["incomplete_topics"]}
         words = set(re.findall(r"\w+", json.dumps(report)))
 
+        def is_held(height: int) -> bool:
+            return any(one.inherited if height <= self.opening else height in one.blocks for one in holdings)
+
         def stays(write: Write) -> bool:
             if report["lossless"] or (write.height is not None and write.height <= end):
-                return write.place not in incomplete
+                return write.place not in incomplete or is_held(write.height or 0)
             # The general warning covers only those removals that the command cannot see.
             return write.place == "removals" and (write.height or 0) <= held and not {write.key, write.value} & words
 
@@ -89,7 +113,16 @@ class Owed:
 def check_readable(writes: list[Write], found: Mapping[str, str]) -> None:
     if lost := [write for write in writes if found.get(write.key) != write.value]:
         first = f"{lost[0]}, which reads as {found.get(lost[0].key)}"
-        raise Broken(Check.WRITES, f"{len(lost)} of {len(writes)} writes are gone, the first being {first}")
+        check = Check.TOPICS if lost[0].is_entry() else Check.WRITES
+        raise Broken(check, f"{len(lost)} of {len(writes)} writes are gone, the first being {first}")
+
+
+def check_followed(name: str, writes: list[Write], found: Mapping[tuple[str, str], str], height: int) -> bool:
+    """Checks a follower that has seen the block at `height`. Returns whether it has all `writes`."""
+    lacking = [write for write in writes if found.get((write.place, write.key)) != write.value]
+    if skipped := [write for write in lacking if (write.height or 0) <= height]:
+        raise Broken(Check.FOLLOWERS, f"{name} is at block {height}, but lacks {skipped[0]}")
+    return not lacking
 
 
 class Fences:

@@ -58,7 +58,9 @@ class Reopener:
                 options, depth = [*options, "--above", old.owed.height()], old.depth + 1
             out = f"ledger{len(site.ledgers)}"
             report = self.command(sources, out, options, WAIVERS)
-            owed = sources.ledger.owed.reopened(report, old.owed, max(sources.heights.values()), sources.end_at)
+            holdings = [site.holding(one, sources.ledger) for one in sources.heights if report["incomplete_topics"]]
+            held = max(sources.heights.values())
+            owed = sources.ledger.owed.reopened(report, old.owed, held, sources.end_at, holdings)
             members = [Node(seat["name"], f"{out}/{seat['name']}", seat["peer"]) for seat in report["members"]]
             self.clients.stop_proxy()
             site.ledgers.append(Ledger(out, members, owed, depth))

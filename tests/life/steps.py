@@ -6,20 +6,24 @@ The operator does not look whether a step is wise just now. To refuse a harmful 
 import random
 import shutil
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, TypeVar
 
 from .advice import Adviser
+from .backups import Backups
 from .clients import Clients
+from .followers import Followers
 from .machines import Node, Site
 from .plan import MOST_MEMBERS, Step
-from .program import Refused, attempts
+from .program import Answer, Refused, attempts
 from .promises import Broken, Check, Write
 from .reopening import Reopener, Sources
 
 T = TypeVar("T")
 # A member may recover only so often in an hour.
 MOST_RECOVERIES = 4
+LAST_COPY = "last copy"
 
 
 def pick(things: Sequence[T], number: int, what: str) -> T:
@@ -34,9 +38,13 @@ class Operator:
         self.site, self.clients, self.guests = site, clients, guests
         self.reopener = Reopener(site, clients)
         self.adviser = Adviser(site, self.reopener)
+        self.backups, self.followers = Backups(site), Followers(site)
+        # How often a command has refused to let the last copy go.
+        self.waits = 0
 
     def take(self, step: Step) -> str:
-        return str(getattr(self, step.kind.replace("-", "_"))(step.number))
+        waits, done = self.waits, str(getattr(self, step.kind.replace("-", "_"))(step.number))
+        return f"at first the {LAST_COPY}; then {done}" if self.waits > waits else done
 
     def member(self, number: int) -> Node:
         return pick(self.site.ledger.members, number, "member")
@@ -55,38 +63,31 @@ class Operator:
 
     def back_up(self, number: int) -> str:
         """Adds to the newest backup or, one time in three or if that is refused, begins another."""
-        program, ledger, node = self.site.program, self.site.ledger, self.member(number // 3)
-        folder = next(reversed(ledger.backups), None) if number % 3 else None
-        if not folder or (answer := program.run("backup", "create", folder, "--dir", node.dir)).exit:
-            folder = f"{ledger.dir}/backup{len(ledger.backups)}"
-            shutil.rmtree(program.folder / folder, ignore_errors=True)
-            answer = program.run("backup", "create", folder, "--dir", node.dir)
-        height = answer.accepted()["height"]
-        if (verdict := program.run("backup", "verify", folder, "--genesis", ledger.genesis)).exit:
-            raise Broken(Check.WRITES, f"`backup create` has accepted {folder}, but: {verdict.err}")
-        if height < ledger.marks[0]:
-            raise Refused(f"{node.name} has not reached block {ledger.marks[0]}, at which the steps began")
-        ledger.backups[folder] = height
-        return folder
+        ledger, stalled = self.site.ledger, self.site.ledger.stalled()
+        node = pick(stalled * 2 * len(ledger.members) + ledger.members, number // 3, "member")
+        # A stalled member's first backup is the one that could begin late.
+        if ledger.backups and number % 3 > node.stalled:
+            with suppress(Refused):
+                return self.backups.create(next(reversed(ledger.backups)), node)
+        return self.backups.begin(node)
 
-    def backups(self) -> list[Sources]:
+    def newest_backups(self) -> list[Sources]:
         """The three newest, which may be those of an earlier ledger."""
         return [Sources(old, {name: old.backups[name]}) for old in self.site.ledgers for name in old.backups][:-4:-1]
 
-    def lose_disk(self, number: int) -> Node:
-        node = self.victim(number)
+    def lose_disk(self, node: Node) -> Node:
         self.site.harm(node, loses_votes=True)
         shutil.rmtree(self.site.program.folder / node.dir / "data", ignore_errors=True)
         return node
 
     def replace_disk(self, number: int) -> str:
-        node = self.lose_disk(number)
+        node = self.lose_disk(self.victim(number))
         self.adviser.fill_disk(node)
         return node.name
 
     def restore(self, number: int) -> str:
-        [backup] = pick(self.backups()[:1] * 2 + self.backups(), number // 7, "backup").heights
-        node = self.lose_disk(number)
+        [backup] = pick(self.newest_backups()[:1] * 2 + self.newest_backups(), number // 7, "backup").heights
+        node = self.lose_disk(self.victim(number))
         if not self.adviser.fill_disk(node, backup):
             raise Refused(f"{node.name} does not take {backup}, and begins with an empty disk")
         return f"{node.name} from {backup}"
@@ -127,15 +128,33 @@ class Operator:
     def flip_topics(self, number: int) -> str:
         return self.flip(number, "reopened.redb", b"entry-")
 
-    def sign(self, key: str, *words: object) -> Any:
-        """Repeats a command while a node is not ready, though only briefly if that may be for a good reason."""
+    def settle(self) -> None:
+        """Follows `why` in the middle of a step."""
         ledger = self.site.ledger
-        for _ in attempts(20 if all(node.whole for node in ledger.members) else 1):
+        self.adviser.follow()
+        if self.site.ledger is not ledger:
+            raise Refused("the advice has led to a reopening")
+
+    def submit(self, key: str, *words: object) -> Answer:
+        """Repeats a command while a node is not ready, though only briefly if that may be for a good reason."""
+        for _ in attempts(20 if all(node.whole for node in self.site.ledger.members) else 1):
             answer = self.site.ask(*words, key=key)
-            if "Q0503" not in answer.err:
+            if "Q0503" not in answer.err or LAST_COPY in answer.err:
                 break
-        ledger.listed = max(ledger.listed, answer.accepted()["height"])
-        return answer.document
+        return answer
+
+    def sign(self, key: str, *words: object) -> Any:
+        """If the change would take away the last copy of some blocks, lets the repairs end, and repeats it."""
+        ledger = self.site.ledger
+        for _ in attempts(self.site.program.patience):
+            answer = self.submit(key, *words)
+            if not answer.exit or LAST_COPY not in answer.err:
+                ledger.listed = max(ledger.listed, answer.accepted()["height"])
+                return answer.document
+            self.waits += 1
+            self.site.make_room()
+            self.settle()
+        raise Broken(Check.ADVICE, f"`why` finds no gap, but: {answer.err}")
 
     def decide(self, *words: object) -> Any:
         done = self.sign("operator0", *words)
@@ -154,19 +173,20 @@ class Operator:
         faults = (len(self.site.ledger.members) + growth - 1) // 3
         return [] if faults == self.site.ledger.faults else ["--faults", faults]
 
-    def newcomer(self) -> list[object]:
+    def newcomer(self, stalled: bool = False) -> list[object]:
         site = self.site
         node = site.new_node(site.ledger.dir)
+        node.stalled = node.keeps_all = stalled
         site.configure(node)
         site.program.run("node", "init", "--dir", node.dir, "--join").accepted()
         site.ledger.candidates.append(node)
         site.start(node)
         return ["add", "--dir", node.dir, "--peer", node.address]
 
-    def addition(self, _: int) -> list[object]:
+    def addition(self, _: int, stalled: bool = False) -> list[object]:
         if len(self.site.ledger.members) >= MOST_MEMBERS:
             raise Refused("there are enough members")
-        return [*self.newcomer(), *self.faults(1)]
+        return [*self.newcomer(stalled), *self.faults(1)]
 
     def removal(self, number: int) -> list[object]:
         return ["remove", self.member(number).name, *self.faults(-1)]
@@ -208,6 +228,101 @@ class Operator:
         self.site.ledger.waiting.remove(proposal)
         return str(self.sign("operator1", "proposal", "approve", proposal)["change"])
 
+    def prepare_stall(self, number: int) -> None:
+        """Ends an epoch, so that the gap will span several, and will have the next block of the old SQL copy."""
+        self.followers.make_copy()
+        self.change("rotate", "--dir", self.member(number).dir)
+        self.settle()
+
+    def stall(self, node: Node) -> None:
+        """Gives a member a new disk that is too small. Where others prune, retention would soon close its gap."""
+        self.lose_disk(node)
+        node.stalled = node.keeps_all = True
+        self.adviser.fill_disk(node)
+        self.await_gap(node)
+
+    def await_gap(self, node: Node) -> None:
+        """Returns once `node` votes without its old blocks."""
+        site = self.site
+        for _ in attempts(site.program.patience):
+            self.settle()
+            if not node.stalled:
+                raise Refused("too much has failed to leave a repair open")
+            if node.name in site.ledger.repairing:
+                return site.note_health()
+        raise Broken(Check.GAPS, f"{node.name} has no room for old blocks, but shows no gap")
+
+    def spare(self) -> list[Node]:
+        """The members that could get a new disk, one at a time, while the ledger goes on."""
+        members = self.site.ledger.members
+        nodes = members[1:] if self.site.is_pair() else members * (len(members) > 2)
+        return [node for node in nodes if not node.stalled and node.new_disks < MOST_RECOVERIES]
+
+    def stall_disk(self, number: int) -> str:
+        node = pick(self.spare(), number, "member whose disk the ledger can spare")
+        self.prepare_stall(number // 7)
+        self.stall(node)
+        return node.name
+
+    def stall_add(self, number: int) -> str:
+        self.prepare_stall(number)
+        words = self.addition(number, stalled=True)
+        node = self.site.ledger.candidates[-1]
+        self.change(*words)
+        self.await_gap(node)
+        return node.name
+
+    def stalled(self, number: int) -> Node:
+        return pick(self.site.ledger.stalled(), number, "stalled member")
+
+    def retire(self, number: int) -> str:
+        """Stalls all members but one. Then that one is to leave, although only it has the old blocks."""
+        site, ledger = self.site, self.site.ledger
+        holders = [node for node in ledger.members if not node.stalled]
+        leaver = pick(holders[:1] if site.is_pair() else holders, number // 2, "member with old blocks")
+        others = [node for node in holders if node is not leaver]
+        if not set(others) <= set(self.spare()):
+            raise Refused("the ledger cannot spare the disks of the other members")
+        if not ledger.stalled():
+            self.prepare_stall(number // 7)
+        for node in others:
+            self.stall(node)
+        if site.is_pair() and leaver is ledger.members[0]:
+            self.promote(0)
+            self.settle()
+        if number % 2 and len(ledger.members) > 2:
+            done = self.change("remove", leaver.name, *self.faults(-1))
+        else:
+            done = self.change(*self.newcomer(), "--replace", leaver.name)
+        self.settle()
+        site.make_room()
+        return done
+
+    def follow_sql(self, number: int) -> str:
+        return self.followers.follow_sql(self.stalled(number // 2), resumes=number % 2 == 0)
+
+    def watch(self, number: int) -> str:
+        return self.followers.watch(self.stalled(number // 6), of_topic=number % 2 == 0, resumes=number % 3 > 0)
+
+    def supply(self, number: int) -> str:
+        ledger, node = self.site.ledger, self.stalled(number)
+        others = [other.dir for other in ledger.former + ledger.members if not other.stalled]
+        source = pick([*ledger.backups, *others], number // 7, "source")
+        self.adviser.supply(node, source).accepted()
+        return f"{node.name} from {source}"
+
+    def give_up(self, number: int) -> str:
+        """Gives up all or a part of one member's gap, although others may have the blocks."""
+        node = self.stalled(number // 2)
+        missing = self.site.ledger.repairing.get(node.name, range(0))
+        last = pick(missing if number % 2 else missing[-1:], number // 7, "missing block")
+        self.adviser.give_up_blocks(node, last)
+        return f"{node.name} up to block {last}"
+
+    def make_room(self, _: int) -> str:
+        self.stalled(0)
+        return " ".join(node.name for node in self.site.make_room())
+
     def revoke(self, _: int) -> str:
         name, key = self.guests.popitem()
         # So a later refusal of the key is due to its removal.
@@ -228,7 +343,7 @@ class Operator:
         return self.reopener.reopen(sources)
 
     def reopen_backup(self, number: int) -> str:
-        return self.reopener.reopen(pick(self.backups(), number, "backup"))
+        return self.reopener.reopen(pick(self.newest_backups(), number, "backup"))
 
     def reopen_earlier(self, number: int) -> str:
         end = pick(self.site.ledger.marks[1:][-4:], number, "earlier step")
@@ -250,7 +365,8 @@ class Operator:
         ):
             sources = Sources(last.ledger, unsealed)
         else:
-            sources = Sources(ledger, {self.back_up(0): 0})
+            self.backups.begin(next(node for node in ledger.members if not node.stalled))
+            sources = Sources(ledger, {next(reversed(ledger.backups)): 0})
         try:
             self.reopener.command(sources, "rival", [], ("--accept-loss",))
         except Refused as refusal:

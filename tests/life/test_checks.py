@@ -2,29 +2,35 @@
 
 import itertools
 import json
-from contextlib import contextmanager
+import sqlite3
+from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from .clients import Clients
+from .followers import Follower, Followers
 from .life import Story, check_clients
-from .machines import RETAINED_BLOCKS, Ledger, Node, Site, own_addresses
+from .machines import GAP, RETAINED_BLOCKS, Ledger, Node, Site, is_healthy, own_addresses
 from .plan import WEIGHTS, Shape, Step, draw
 from .program import Answer, Program, Refused
-from .promises import Broken, Check, Owed, Write
+from .promises import Broken, Check, Holding, Owed, Write
 from .steps import Operator
 
 EARLY, LATE = Write("keys", "a", "1", 10), Write("keys", "b", "2", 30)
 REMOVAL = Write("removals", "guest1", "qpk1guest", 30)
+ENTRY = Write("topic0", "0", "x", 10)
+PRUNED, AWAITED = Answer(3, "", "Q0509"), Answer(7, "", "Q0503")
+LOST = {"replica": "a", "action": "quorate node supply, or --up-to 8", "cause": f"{GAP}: blocks 1 to 8 are missing"}
 
 
 def says(exit=0, **document):
     return Answer(exit, json.dumps(document), "")
 
 
-def finds(exit, action="wait", cause="something"):
-    return says(exit, verdict="", findings=[{"replica": None, "phase": "some", "cause": cause, "action": action}])
+def finds(exit, action="wait", cause="something", replica=None):
+    return says(exit, verdict="", findings=[{"replica": replica, "phase": "some", "cause": cause, "action": action}])
 
 
 @contextmanager
@@ -36,10 +42,18 @@ def breaks(check):
 
 def scripted(*answers, members=3, prunes=False):
     program, answers = Program(Path("quorate"), Path("unused"), patience=0), iter(answers)
-    program.run = lambda *_, **__: next(answers)
+    program.commands = []
+    program.run = lambda *words, **_: program.commands.append(" ".join(map(str, words))) or next(answers)
     site = Site(program, Shape(members, True, prunes, False, 1), map(str, itertools.count()))
-    site.ledgers.append(Ledger("old", [Node(name, name, name, whole=True) for name in "abcdefg"[:members]]))
+    nodes = [Node(name, name, name, whole=True, has_history=True) for name in "abcdefg"[:members]]
+    site.ledgers.append(Ledger("old", nodes, marks=[1]))
     return Clients(site)
+
+
+def operator_of(*answers, **shape):
+    clients = scripted(*answers, **shape)
+    clients.site.start = lambda _: None
+    return Operator(clients.site, clients, {})
 
 
 def seats(**peers):
@@ -47,9 +61,9 @@ def seats(**peers):
     return says(height=1, faults=0, epoch_ends_after=None, members=members)
 
 
-def reopened(writes, held=20, end_at=None, latest=None, **report):
+def reopened(writes, held=20, end_at=None, latest=None, holdings=(), **report):
     report = {"end_height": 20, "opening_height": 1000, "lossless": False, "incomplete_topics": []} | report
-    return Owed(writes).reopened(report, Owed(latest or writes), held, end_at).writes
+    return Owed(writes).reopened(report, Owed(latest or writes), held, end_at, holdings).writes
 
 
 @pytest.mark.parametrize("entries", [[], [{"key": "key-0", "value": "other"}]])
@@ -72,10 +86,148 @@ def test_only_pruning_of_its_block_excuses_an_entry(prunes, age, opening, excuse
     clients.append(1)
     clients.site.ledger.listed, clients.site.ledger.owed.opening = 5 + RETAINED_BLOCKS + age, opening
     if excused:
-        clients.read_topic("topic0", "", 1)
+        clients.read_topic("topic0", None, 1)
     else:
-        with breaks(Check.WRITES):
-            clients.read_topic("topic0", "", 1)
+        with breaks(Check.TOPICS):
+            clients.read_topic("topic0", None, 1)
+
+
+@pytest.mark.parametrize(
+    ("traits", "answer", "check"),
+    [
+        ({}, PRUNED, Check.TOPICS),
+        ({"given_up": 9}, PRUNED, Check.TOPICS),
+        ({"given_up": 10}, PRUNED, None),
+        ({"stalled": True}, PRUNED, Check.AWAITED),
+        ({"stalled": True}, AWAITED, None),
+        ({"keeps_all": False}, PRUNED, None),
+    ],
+)
+def test_a_member_may_call_an_entry_removed_only_if_it_does_not_want_the_block(traits, answer, check):
+    clients = scripted(answer, says(height=99), prunes=True)
+    node = clients.site.ledger.members[0]
+    vars(node).update({"keeps_all": True} | traits)
+    clients.owe(ENTRY)
+    with breaks(check) if check else nullcontext():
+        clients.try_topic(node, 1)
+
+
+def test_an_entry_is_owed_while_any_member_wants_it():
+    clients = scripted(says(first_height=99, entries=[]))
+    clients.owe(ENTRY)
+    for node in clients.site.ledger.members[1:]:
+        node.given_up = 10
+    with breaks(Check.TOPICS):
+        clients.read_topic("topic0", None, 1)
+
+
+def verified(after, last):
+    return says(pruned=after, certified=last)
+
+
+@pytest.mark.parametrize(
+    ("verdict", "given_up", "is_whole"),
+    [
+        (verified(0, 20), 0, True),
+        (verified(8, 20), 8, True),
+        (verified(8, 20), 7, False),
+        (verified(0, 19), 0, False),
+        (Answer(6, "", ""), 0, False),
+    ],
+)
+def test_an_accepted_backup_must_have_all_blocks(verdict, given_up, is_whole):
+    operator = operator_of(says(height=20), verdict)
+    operator.member(0).given_up = given_up
+    with nullcontext() if is_whole else breaks(Check.BACKUPS):
+        operator.back_up(0)
+
+
+def test_a_backup_that_has_to_wait_is_repeated_after_the_repair():
+    operator = operator_of(AWAITED, says(height=20), verified(8, 20))
+    operator.member(0).stalled = True
+    operator.back_up(0)
+    assert not operator.backups.repetitions()
+    operator.make_room(0)
+    [repeat] = operator.backups.repetitions().values()
+    with breaks(Check.BACKUPS):
+        repeat(1)
+
+
+def following(folder, place, log="", exit=None, stalled=False, given_up=0):
+    """Returns the check of a follower that owes `EARLY`, `ENTRY` and `LATE`."""
+    site = scripted().site
+    site.program.folder, site.program.kill, site.ledger.owed = folder, lambda _: None, Owed([EARLY, ENTRY, LATE])
+    (folder / "file.log").write_text(log)
+    node, followers = site.ledger.members[0], Followers(site)
+    node.stalled, site.ledger.given_up = stalled, given_up
+    followers.running.append(Follower(node, "file", [], place, 0, SimpleNamespace(poll=lambda: exit), node.address))
+    [check] = followers.checks().values()
+    return check
+
+
+def events(*writes):
+    head = {"schema": "quorate.kv.watch.v1"}
+    return "".join(json.dumps(head | {"key": w.key, "value": w.value, "height": w.height}) + "\n" for w in writes)
+
+
+def test_a_watch_must_skip_nothing_and_catch_up_after_the_repair(tmp_path):
+    following(tmp_path, "keys", events(EARLY, LATE))(1)
+    following(tmp_path, "keys", events(EARLY), stalled=True)(1)
+    with pytest.raises(Refused):
+        following(tmp_path, "keys", events(EARLY))(1)
+    with breaks(Check.FOLLOWERS):
+        following(tmp_path, "keys", events(LATE), stalled=True)(1)
+
+
+def test_a_follower_may_end_only_at_a_block_that_was_given_up(tmp_path):
+    log = events(EARLY) + "Q0509"
+    following(tmp_path, "keys", log, exit=3, given_up=11)(1)
+    with breaks(Check.FOLLOWERS):
+        following(tmp_path, "keys", log, exit=3, given_up=10, stalled=True)(1)
+
+
+@pytest.mark.parametrize(("base", "entry", "is_whole"), [(0, "x", True), (8, "x", False), (0, "other", False)])
+def test_a_new_copy_must_have_every_block_and_entry(tmp_path, base, entry, is_whole):
+    with closing(sqlite3.connect(tmp_path / "file")) as copy:
+        copy.executescript(f"""
+            create view head(base, height) as values ({base}, 30);
+            create view state(app, key, value) as values ('kv', 'a', '1'), ('kv', 'b', '2');
+            create view appends(topic, number, value) as values ('topic0', 0, '{entry}');
+        """)
+    with nullcontext() if is_whole else breaks(Check.FOLLOWERS):
+        following(tmp_path, None)(1)
+
+
+def test_only_the_gap_of_a_stalled_member_is_left_alone():
+    site = scripted(*(one for name in "ab" for one in (seats(), finds(10, cause=LOST["cause"], replica=name)))).site
+    site.ledger.members[0].stalled = True
+    assert is_healthy(site.why()) and site.ledger.repairing == {"a": range(1, 9)}
+    assert not is_healthy(site.why()) and not site.ledger.repairing
+
+
+def test_a_stalled_member_must_show_its_gap():
+    operator = operator_of(seats(), says())
+    operator.member(0).stalled = True
+    with breaks(Check.GAPS):
+        operator.await_gap(operator.member(0))
+
+
+def test_no_member_may_lack_blocks_that_nothing_has_destroyed():
+    with breaks(Check.GAPS):
+        operator_of().adviser.act(LOST)
+
+
+@pytest.mark.parametrize(("last", "command"), [(8, "node supply copy --dir a"), (7, "node give-up --dir a --up-to 8")])
+def test_the_operator_gives_up_only_blocks_that_no_source_has(last, command):
+    operator = operator_of(verified(0, last), says())
+    operator.site.ledger.overtaxed, operator.site.ledger.backups = True, {"copy": last}
+    operator.adviser.act(LOST)
+    assert operator.site.program.commands[-1] == command
+
+
+def test_the_last_copy_is_no_reason_once_why_finds_no_gap():
+    with breaks(Check.ADVICE):
+        operator_of(Answer(7, "", "Q0503: the last copy"), seats(), says()).remove(0)
 
 
 def test_the_contract_must_not_forget_a_call():
@@ -127,9 +279,10 @@ def test_members_must_stay_moved_and_removed():
 
 
 def test_a_reopening_excuses_only_what_its_report_names():
-    entry = Write("topic0", "0", "x", 10)
-    assert reopened([EARLY, entry, LATE]) == [EARLY, entry]
-    assert reopened([EARLY, entry], incomplete_topics=[{"topic": "topic0"}]) == [EARLY]
+    assert reopened([EARLY, ENTRY, LATE]) == [EARLY, ENTRY]
+    for first, owed in ((11, [EARLY]), (10, [EARLY, ENTRY])):
+        holdings = [Holding(range(first, 21))]
+        assert reopened([EARLY, ENTRY], holdings=holdings, incomplete_topics=[{"topic": "topic0"}]) == owed
     assert reopened([EARLY], latest=[EARLY, LATE], lossless=True) == [EARLY, LATE]
     with breaks(Check.WRITES):
         reopened([], held=21)
@@ -176,6 +329,15 @@ def test_only_the_loss_of_a_quorum_may_end_a_ledger(members, faults, lost, overt
     for at in lost:
         site.harm(site.ledger.members[at], loses_votes=True)
     assert site.ledger.overtaxed == overtaxed
+
+
+def test_the_loss_of_the_last_disk_with_old_blocks_is_too_much():
+    site = scripted(members=4).site
+    for node in site.ledger.members[1:]:
+        node.stalled = True
+    site.note_health()
+    site.harm(site.ledger.members[0], loses_votes=True)
+    assert site.ledger.overtaxed
 
 
 def test_a_panic_is_no_refusal(tmp_path):
