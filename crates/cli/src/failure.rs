@@ -20,7 +20,7 @@ use quorate_node::NodeError;
 use quorate_node::config::ConfigError;
 use quorate_types::ErrorCode;
 pub(crate) use silence::is_silence;
-use silence::{lacks_addresses, was_closed};
+use silence::{has_stalled, lacks_addresses, was_closed};
 use std::net::SocketAddr;
 
 /// Why a command failed. Each error code has default texts for `what`, `why` and `fix`. The default
@@ -116,6 +116,14 @@ impl Failure {
 
     pub(crate) fn is_refusal(&self, refusal: quorate_types::Refusal) -> bool {
         self.refusal == Some(refusal.code())
+    }
+
+    /// Says that the command has waited in vain for a block that the replicas are fetching.
+    #[must_use]
+    pub(crate) fn on_its_way(self) -> Self {
+        self.what("a block that this needs has not reached the replicas that answered")
+            .fix("try again later, wait longer with --timeout, or ask another replica with --endpoint URL")
+            .fix("to see which blocks a replica lacks: quorate why")
     }
 
     /// Whether this failure is that no gateway answered, and none refused either.
@@ -255,11 +263,9 @@ impl From<ClientError> for Failure {
         match error {
             ClientError::Key(error) => Self::from(error).recoded(failure.code),
             ClientError::NoTrustRoot | ClientError::NoEndpoint => failure,
-            ClientError::Unreachable(why) if failure.has_reason(Reason::BlockDamaged) => failure
-                .recoded(ErrorCode::NotReady)
-                .what("the replica cannot read a block at present")
-                .why(why)
-                .fix("ask another replica with --endpoint URL, or try again later"),
+            ClientError::Unreachable(why) if failure.code == ErrorCode::NotReady => {
+                failure.why(why).on_its_way()
+            }
             ClientError::Unreachable(why) if failure.has_reason(Reason::NotRegistered) => {
                 failure.recoded(ErrorCode::MayNotRead).why(why)
             }
@@ -384,6 +390,9 @@ impl From<NodeError> for Failure {
         if let NodeError::Key(error) = error {
             return Self::from(error).recoded(failure.code);
         }
+        if let Some((why, fix)) = error.advice_that_keeps_votes() {
+            return failure.why(why).only_fix(fix);
+        }
         match &error {
             NodeError::Config(ConfigError::Io(path, cause))
                 if cause.kind() == std::io::ErrorKind::NotFound =>
@@ -431,6 +440,9 @@ pub(crate) fn unreachable_fix(why: &str) -> &'static str {
     } else if is_silence(why) && was_closed(why) {
         "if the port is forwarded, start the node behind it: quorate node run; otherwise check the address \
          and its scheme, http:// or https://"
+    } else if is_silence(why) && has_stalled(why) {
+        "a gateway has accepted the connection, but is overloaded or hangs: try again, ask another gateway, or \
+         run: quorate why"
     } else if is_silence(why) {
         "check the addresses, and start the replicas: quorate node run"
     } else {
@@ -457,6 +469,8 @@ mod tests {
         assert!(fix("https://a:1: invalid peer certificate: UnknownIssuer").contains("--tls-trust"));
         assert!(fix("https://a:1: invalid peer certificate: certificate expired: ...").contains("renew"));
         assert!(fix("http://a:1: tcp connect error").contains("start the replicas"));
+        assert!(fix("http://a:1: tcp connect error: no answer").contains("start the replicas"));
+        assert!(fix("http://a:1: no answer; http://b:1: tcp connect error").contains("overloaded"));
         assert!(fix("http://a:1: dns error; http://b:1: dns error").contains("name server"));
         assert!(fix("http://a:1: dns error; http://b:1: tcp connect error").contains("start the replicas"));
     }

@@ -165,6 +165,28 @@ pub(crate) async fn with_progress<T>(
     work.await.map_err(Into::into)
 }
 
+/// Asks for the outcome of the transaction `id`, and waits for it for `wait`. If it may be in a block that is
+/// on its way, waits for that block until the timeout, and then fails.
+pub(crate) async fn look_up(
+    context: &Context,
+    client: &Client,
+    id: TransactionId,
+    wait: Duration,
+) -> Result<Outcome> {
+    let (mut outcome, left) = (client.outcome(id, wait).await?, context.global.timeout.saturating_sub(wait));
+    if outcome.is_unknown_for(ErrorCode::NotReady) && !left.is_zero() {
+        outcome = client.outcome(id, left).await?;
+    }
+    match &outcome {
+        Outcome::Unknown { why, .. } if outcome.is_unknown_for(ErrorCode::NotReady) => {
+            Err(Failure::new(ErrorCode::NotReady).txid(id).why(why.clone()).on_its_way().what(format!(
+                "transaction {id} may be in a block that has not reached the replicas that answered"
+            )))
+        }
+        _ => Ok(outcome),
+    }
+}
+
 /// Returns the proven outcome if the transaction committed. Turns every other outcome into a
 /// failure.
 pub(crate) fn committed(outcome: Outcome) -> Result<ProvenOutcome> {

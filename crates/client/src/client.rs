@@ -80,12 +80,13 @@ pub struct Client {
 
 impl Client {
     pub(crate) fn new(
-        pool: Pool,
+        mut pool: Pool,
         key: Option<QueuedKey>,
         session: Session,
         timeout: Duration,
         valid_for: Duration,
     ) -> Self {
+        pool.patience = timeout;
         let pool = Arc::new(pool);
         Self {
             own_tokens: Credentials::new(key.as_ref(), pool.root().ledger(), true),

@@ -15,8 +15,8 @@ use quorate_api::{Cause, EndpointError, Reason};
 use quorate_crypto::KeyError;
 use quorate_custody::{SignError, SignFault};
 use quorate_proof::{ExpiryError, TrustFileError, genesis_file::GenesisFileError};
-use quorate_types::ErrorCode;
 use quorate_types::text_file::TextFileError;
+use quorate_types::{ErrorCode, LedgerId};
 use std::fmt;
 use std::io::ErrorKind;
 
@@ -138,11 +138,12 @@ pub enum ClientError {
     /// A session file cannot be used.
     #[error("{0}")]
     Session(#[from] SessionError),
-    /// No gateway answers. The string gives the cause of the failure for one or more gateways.
-    #[error("no gateway answers: {0}")]
+    /// No gateway answers, or none has a block yet ([`ClientError::is_on_its_way`]). The string gives the
+    /// cause of the failure for one or more gateways.
+    #[error("{}: {}", if awaits_block(.0) { "a block is on its way" } else { "no gateway answers" }, .0)]
     Unreachable(String),
     /// The gateways serve another ledger.
-    #[error("every gateway that answers serves a ledger other than {expected}; {endpoint} serves {found}")]
+    #[error("the gateways serve a ledger other than {expected}; {endpoint} serves {found}")]
     OtherLedger {
         /// The address of one gateway that serves another ledger.
         endpoint: String,
@@ -244,6 +245,11 @@ pub(crate) fn says_pruned(refusal: &str) -> bool {
     Cause::all_in(refusal).any(|cause| cause.reason.code() == ErrorCode::Pruned)
 }
 
+/// Whether a gateway's `refusal` says that it has yet to fetch a block.
+fn awaits_block(refusal: &str) -> bool {
+    Reason::BlockDamaged.is_in(refusal)
+}
+
 /// The first block that a gateway still has, if its `refusal` names one.
 pub(crate) fn first_kept(refusal: &str) -> Option<u64> {
     Cause::all_in(refusal).filter_map(|cause| cause.first_kept()).min()
@@ -311,6 +317,19 @@ impl ClientError {
         matches!(self, Self::NotFound(why) if why.starts_with(PRUNED))
     }
 
+    /// Whether the call needs a block that a gateway has yet to fetch from its peers, and has waited for it
+    /// in vain. Treat that as an outage, and ask again. Such an error is a [`ClientError::Unreachable`] with
+    /// the code Q0503.
+    pub fn is_on_its_way(&self) -> bool {
+        matches!(self, Self::Unreachable(why) if awaits_block(why))
+    }
+
+    /// The error for the gateway at `url`, which reports the ledger id `found`.
+    pub(crate) fn other_ledger(url: &str, found: &[u8], expected: LedgerId) -> Self {
+        let found = hex::encode(&found[..found.len().min(expected.0.len())]);
+        Self::OtherLedger { endpoint: url.to_owned(), found, expected: expected.to_string() }
+    }
+
     /// Copies this error. The client may combine the reads of several callers into one request. If
     /// that request fails, each caller needs its own copy of the error.
     pub(crate) fn for_shared_read(&self) -> Self {
@@ -318,6 +337,11 @@ impl ClientError {
             Self::BadAnswer { endpoint, why } => {
                 Self::BadAnswer { endpoint: endpoint.clone(), why: why.clone() }
             }
+            Self::OtherLedger { endpoint, found, expected } => Self::OtherLedger {
+                endpoint: endpoint.clone(),
+                found: found.clone(),
+                expected: expected.clone(),
+            },
             Self::MayNotRead(why) => Self::MayNotRead(why.clone()),
             Self::TooOld(why) => Self::TooOld(why.clone()),
             Self::NotFound(why) => Self::NotFound(why.clone()),
@@ -345,6 +369,7 @@ impl ClientError {
             Self::NoEndpoint => ErrorCode::NoEndpoint,
             Self::Key(KeyError::Permissions(..)) => ErrorCode::Permissions,
             Self::NoKey | Self::Key(_) => ErrorCode::BadKey,
+            Self::Unreachable(_) if self.is_on_its_way() => ErrorCode::NotReady,
             Self::Unreachable(_) | Self::Closed => ErrorCode::Unreachable,
             Self::OtherLedger { .. } => ErrorCode::WrongLedger,
             Self::Clock(_) => ErrorCode::Clock,

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod auth;
+mod awaiting;
 mod clock;
 mod connector;
 mod first_bytes;
@@ -9,6 +10,7 @@ mod follower;
 mod gateway;
 mod handshake;
 mod hedging;
+mod lookup;
 mod meter;
 mod opening;
 mod pool;
@@ -17,6 +19,7 @@ mod trust;
 pub(crate) use crate::link::reason;
 pub(crate) use addresses::{Addresses, keeps_tls};
 pub(crate) use auth::{Api, Credentials, Header};
+pub(crate) use awaiting::{Lacking, Wait, may_come};
 pub(crate) use clock::Clock;
 pub(crate) use connector::Dialer;
 pub(crate) use follower::{Follower, Known};

@@ -78,6 +78,8 @@ struct Shared {
     applied: watch::Sender<Point>,
     /// Why no gateway has sent the next block, if that has failed.
     feed_failure: Mutex<Option<String>>,
+    /// When gateways have last said that the next block is on its way.
+    awaited: Mutex<Option<tokio::time::Instant>>,
     rounds: barrier::Rounds,
     quorum: watch::Sender<bool>,
     queue: queue::Queue,
@@ -150,6 +152,7 @@ impl Store {
             recorder: cache::Recorder::default(),
             applied: watch::Sender::new(Point { height: 0, head: Head::EMPTY }),
             feed_failure: Mutex::default(),
+            awaited: Mutex::default(),
             rounds: barrier::Rounds::default(),
             quorum: watch::Sender::new(false),
             queue: queue::Queue::default(),
@@ -176,11 +179,11 @@ impl Store {
         Ok(store)
     }
 
-    /// Waits for the first barrier, as long as blocks keep arriving.
+    /// Waits for the first barrier, as long as blocks keep arriving or are on their way.
     async fn catch_up(&self) -> Result<(), StartError> {
         let (mut quorum, mut applied) = (self.quorum(), self.shared.applied.subscribe());
         while timeout(START_TIMEOUT, quorum.wait_for(|has| *has)).await.is_err() {
-            if !applied.has_changed().unwrap_or(false) {
+            if !applied.has_changed().unwrap_or(false) && !self.shared.has_awaited_within(START_TIMEOUT) {
                 return Err(StartError::Ledger(self.health().err().unwrap_or_default()));
             }
             applied.mark_unchanged();

@@ -59,6 +59,8 @@ pub(crate) struct Switches {
     pub(crate) expiring: u32,
     /// The blocks up to this height are gone.
     pub(crate) pruned: u64,
+    /// The blocks up to this height are on their way.
+    pub(crate) awaited: u64,
     /// The gateways offer only these states, each with its height, and the first that is new enough.
     pub(crate) offered: Vec<(u64, crate::Snapshot)>,
 }
@@ -338,6 +340,9 @@ impl Feed for MemoryFeed {
         let switches = memory.pass(|now| !(now.hold_blocks || now.slow_gateway && *gateway == 0)).await;
         if *next <= switches.pruned {
             return Err(Gap::Pruned);
+        }
+        if *next <= switches.awaited {
+            return Err(Gap::OnItsWay("the gateway is fetching it".to_owned()));
         }
         let block = memory.chain.lock().unwrap().blocks[usize::try_from(*next - 1).unwrap()].clone();
         *next += 1;

@@ -9,9 +9,10 @@ use super::proposal::{Proposal, RETRY_PAUSE, Sight};
 use super::voters::Voters;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::outcome::look_up;
 use crate::output::time;
 use quorate_client::governance::Raises;
-use quorate_client::{Client, Outcome, TransactionResult};
+use quorate_client::{Client, ClientError, Outcome, TransactionResult};
 use quorate_types::contracts::ContractRefusal;
 use quorate_types::{ErrorCode, Governance, TransactionId, governance};
 use std::time::Duration;
@@ -130,7 +131,7 @@ pub(crate) async fn of_id(
     let missing = Failure::new(ErrorCode::NotFound)
         .what(format!("there is no proposal {id}"))
         .fix("list the pending proposals: quorate proposal list");
-    let done = match client.outcome(id, Duration::ZERO).await? {
+    let done = match look_up(context, client, id, Duration::ZERO).await? {
         Outcome::Committed(done) => done,
         Outcome::Failed(done) => {
             let reason = done.refusal().map(|refusal| format!(": {refusal}"));
@@ -189,7 +190,7 @@ async fn search(
         loop {
             let block = match blocks.next().await {
                 Ok(block) => block,
-                Err(error) if error.code() == ErrorCode::Unreachable => {
+                Err(ClientError::Unreachable(_)) => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                     continue;
                 }

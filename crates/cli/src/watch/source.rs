@@ -52,19 +52,9 @@ impl Outage {
     }
 }
 
-/// Whether more gateways than can lie say that they serve another ledger.
+/// Whether the gateways have come to serve another ledger.
 pub(crate) async fn is_replaced(client: &Client) -> bool {
-    replacement(client).await.is_some()
-}
-
-/// What the gateways of another ledger report, if they are more than can lie.
-async fn replacement(client: &Client) -> Option<Vec<v1::Status>> {
-    let statuses = client.status().await;
-    let trust = client.trust();
-    let needed = trust.members().quorums().weak().min(statuses.len()).max(1);
-    let answers = statuses.into_iter().filter_map(|(_, status)| status.ok());
-    let others = Vec::from_iter(answers.filter(|status| status.ledger_id != trust.ledger().0));
-    (others.len() >= needed).then_some(others)
+    client.replacement().await.is_some()
 }
 
 /// Why waiting does not help a watch.
@@ -74,7 +64,8 @@ pub(super) enum Stop {
     Failed(ClientError),
 }
 
-/// Calls `next` and returns its result, retrying every second while no gateway is reachable.
+/// Calls `next` and returns its result, retrying every second while no gateway is reachable, or the
+/// next block is on its way.
 /// Nothing is lost: after the outage, the client's stream resumes where it stopped.
 pub(super) async fn after_outages<T>(
     output: Output,
@@ -88,7 +79,7 @@ pub(super) async fn after_outages<T>(
             Err(error) => error,
         };
         // Another ledger can cause any error: it lacks the block, refuses the token, or has other signers.
-        if let Some(statuses) = replacement(client).await {
+        if let Some(statuses) = client.replacement().await {
             return Err(Stop::Replaced(statuses));
         }
         let ClientError::Unreachable(why) = error else { return Err(Stop::Failed(error)) };

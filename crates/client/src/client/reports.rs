@@ -13,6 +13,15 @@ impl Client {
         self.pool.statuses().await
     }
 
+    /// What the gateways of another ledger report, if the ledger was reopened or replaced: they are more than
+    /// can lie, and more than those that answer for this ledger.
+    pub async fn replacement(&self) -> Option<Vec<v1::Status>> {
+        let answers = self.status().await.into_iter().filter_map(|(_, status)| status.ok());
+        let ledger = self.trust().ledger();
+        let (own, strays): (Vec<_>, Vec<_>) = answers.partition(|status| status.ledger_id == ledger.0);
+        self.pool.is_replaced(strays.len(), own.len()).then_some(strays)
+    }
+
     /// Says why the client cannot connect to a gateway, if TLS is the cause: for example, one side
     /// refuses the other's certificate. Unlike an outage, such a problem lasts until somebody
     /// replaces a file. The answer describes the latest attempts to connect, and sends no request.

@@ -3,14 +3,14 @@
 use super::{Client, deadline_after};
 use crate::checks::check_application;
 use crate::error::ClientError;
-use crate::gateways::{Api, Gateway, Limit, epoch_of, needs_token};
+use crate::gateways::{Api, Gateway, Limit, Wait, epoch_of, may_come, needs_token};
 use crate::link::{NO_ANSWER, reason};
 use crate::read::read_expiry;
 use crate::submit::{Outcome, outcome_of, permanent_fault};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use quorate_api::v1;
+use quorate_api::{Reason, v1};
 use quorate_crypto::transaction_id;
 use quorate_proof::Expiry;
 use quorate_types::{
@@ -233,12 +233,23 @@ impl Client {
 
     /// Asks for the outcome of a transaction that was submitted earlier, possibly by another
     /// client. If the outcome is not known yet, waits for it for at most `wait`. Any number of
-    /// calls to this method may wait at the same time.
+    /// calls to this method may wait at the same time. If it may be in a block that a gateway has yet to
+    /// fetch, it is [unknown for](Outcome::is_unknown_for) [`ErrorCode::NotReady`].
     ///
     /// # Errors
     /// If no gateway answers, or no answer verifies. On a private ledger, the outcome of another
     /// client's transaction needs the right to read everything.
     pub async fn outcome(&self, id: TransactionId, wait: Duration) -> Result<Outcome, ClientError> {
+        let (end, mut awaiting) = (deadline_after(wait), Wait::up_to(wait));
+        loop {
+            let outcome = self.ask_all_for_outcome(id, end.saturating_duration_since(Instant::now())).await?;
+            let goes_on = outcome.is_unknown_for(ErrorCode::NotReady) && Instant::now() < end;
+            let Some(pause) = awaiting.next_pause().filter(|_| goes_on) else { return Ok(outcome) };
+            tokio::time::sleep_until(end.min(Instant::now() + pause)).await;
+        }
+    }
+
+    async fn ask_all_for_outcome(&self, id: TransactionId, wait: Duration) -> Result<Outcome, ClientError> {
         // Ask all gateways concurrently. A gateway that lacks the outcome may take all of `wait` to
         // answer, even though another gateway could answer at once.
         let gateways = self.pool.gateways();
@@ -248,7 +259,7 @@ impl Client {
         // A receipt may take long to arrive. But once f + 1 gateways have none, a gateway that is
         // still sending must finish by `end`, or it could hold this call.
         let (end, mut lacking) = (deadline_after(wait) + 2 * ANSWER_MARGIN, 0);
-        let (mut forbidding, mut lie) = (0, None);
+        let (mut forbidding, mut lie, mut awaiting) = (0, None, Vec::new());
         loop {
             let answer = if lacking < self.pool.weak_quorum() {
                 asked.next().await
@@ -258,6 +269,7 @@ impl Client {
             let Some(answer) = answer else { break };
             lacking += usize::from(answer.is_ok());
             match answer {
+                Ok(outcome) if outcome.is_unknown_for(ErrorCode::NotReady) => awaiting.push(outcome),
                 // Keep an earlier refusal, which is more informative than `Unknown`. For example,
                 // the refusal may say that a gateway has pruned the transaction's block.
                 Ok(Outcome::Unknown { .. }) if matches!(last, Ok(Outcome::Refused { .. })) => {}
@@ -285,6 +297,8 @@ impl Client {
                 Err(_) => last = answer,
             }
         }
+        let may_come = may_come(&self.trust().members().quorums(), awaiting.len(), lacking - awaiting.len());
+        let last = awaiting.pop().filter(|_| may_come).map_or(last, Ok);
         // A transaction that is still pending stays unknown, whatever a liar says.
         lie.filter(|_| !matches!(last, Ok(Outcome::Unknown { .. }))).map_or(last, Err)
     }
@@ -333,10 +347,19 @@ impl Client {
         };
         let answer = gateway.call_waiting(Limit::Stall(wait + ANSWER_MARGIN), ask).await;
         let answer = answer.ok_or_else(|| ClientError::Unreachable(format!("{endpoint}: {NO_ANSWER}")))?;
-        let answer = answer.map(tonic::Response::into_inner).map_err(|status| {
-            let why = format!("{endpoint}: {}", reason(endpoint, &status));
-            if needs_token(&status) { ClientError::MayNotRead(why) } else { ClientError::Unreachable(why) }
-        })?;
+        let answer = match answer {
+            Ok(answer) => answer.into_inner(),
+            Err(status) => {
+                let why = format!("{endpoint}: {}", reason(endpoint, &status));
+                return if needs_token(&status) {
+                    Err(ClientError::MayNotRead(why))
+                } else if Reason::BlockDamaged.is_in(&why) {
+                    Ok(Outcome::Unknown { id, why: format!("{why} ({})", ErrorCode::NotReady) })
+                } else {
+                    Err(ClientError::Unreachable(why))
+                };
+            }
+        };
         self.pool.trust.learn(&mut gateway.api(), epoch_of(&answer)).await;
         let bad = |why| ClientError::BadAnswer { endpoint: endpoint.clone(), why };
         match answer.result {
@@ -349,7 +372,7 @@ impl Client {
             Some(v1::outcome::Result::Unknown(found)) => Ok(Outcome::Unknown { id, why: found.why }),
             Some(v1::outcome::Result::Refused(refused)) => match refused.code.parse() {
                 // This says nothing about the transaction, nor about its sender's budget.
-                Ok(code @ ErrorCode::Busy) => {
+                Ok(code @ (ErrorCode::Busy | ErrorCode::NotReady)) => {
                     Ok(Outcome::Unknown { id, why: format!("{endpoint}: {} ({code})", code.text().what) })
                 }
                 Ok(code) => Ok(Outcome::Refused { id, code, gateways: vec![endpoint.clone()] }),

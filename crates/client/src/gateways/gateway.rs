@@ -1,8 +1,9 @@
 //! One gateway: its connection, and how many invalid answers it has sent.
 
 use super::auth::{Api, Credentials};
-use super::connector::{Connector, Dialer, Io, LastAddress};
+use super::connector::{Connector, Dialer, Io};
 use super::first_bytes::Refusal;
+use super::lookup::LastLookup;
 use super::meter::{Meter, Metered};
 use super::opening::{Opening, Step};
 use crate::error::ClientError;
@@ -104,7 +105,7 @@ impl Gateway {
             // Each current read cancels its call to the slowest member. h2 counts the late answers as errors,
             // and would close a healthy connection after 1,024 of them.
             .http2_max_local_error_reset_streams(None);
-        let last = LastAddress::default();
+        let last = LastLookup::default();
         let connection = |is_main| {
             let opening = Opening::new(&dialer.reach, is_main);
             let (gateway, dialer, refusal) = (gateway.clone(), dialer.clone(), refusal.clone());

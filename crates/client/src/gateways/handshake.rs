@@ -122,11 +122,7 @@ fn is_enough(clocks: impl Iterator<Item = u64>, gateways: usize, quorums: &Quoru
 fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> ClientError {
     let other = answers.iter().find_map(|(index, answer)| Some((answer.as_ref().ok()?, &gateways[*index])));
     match other {
-        Some((status, gateway)) => ClientError::OtherLedger {
-            endpoint: gateway.url.clone(),
-            found: hex::encode(&status.ledger_id),
-            expected: trust.ledger().to_string(),
-        },
+        Some((status, gateway)) => ClientError::other_ledger(&gateway.url, &status.ledger_id, trust.ledger()),
         None => {
             let whys: Vec<String> = answers.into_values().filter_map(Result::err).collect();
             ClientError::Unreachable(whys.join("; "))

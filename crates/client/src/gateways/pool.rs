@@ -1,6 +1,7 @@
 //! All gateways of a client: which one to ask next, and which answer to accept.
 
 use super::auth::Api;
+use super::awaiting::{Lacking, Wait};
 use super::clock::Clock;
 use super::follower::Known;
 use super::gateway::{Gateway, Limit};
@@ -36,6 +37,8 @@ pub(crate) struct Pool {
     pub(crate) has_relay: AtomicBool,
     pub(crate) trust: Arc<Trust>,
     pub(crate) clock: Clock,
+    /// How long a read waits for a block that is on its way: the client's timeout.
+    pub(crate) patience: Duration,
     /// The response times of local reads, which a gateway answers at once from its own state.
     pub(crate) local_delay: HedgeDelay,
     /// The response times of reads whose answer needs the signatures of a quorum.
@@ -58,6 +61,7 @@ impl Pool {
             has_relay: AtomicBool::new(false),
             trust: trust.into(),
             clock,
+            patience: Duration::ZERO,
             local_delay: HedgeDelay::default(),
             proven_delay: HedgeDelay::default(),
             query_delay: HedgeDelay::default(),
@@ -126,6 +130,12 @@ impl Pool {
         self.weak_quorum().min(self.gateways().len())
     }
 
+    /// Whether the ledger was replaced, if `strays` gateways report another one, and `own` gateways this one.
+    /// A member that was left out of a reopening may still serve the old ledger.
+    pub(crate) fn is_replaced(&self, strays: usize, own: usize) -> bool {
+        strays >= self.witnesses() && strays > own
+    }
+
     /// All gateways: the preferred one first, and those that sent invalid answers last.
     pub(crate) fn in_order<'a>(&self, all: &'a [Gateway]) -> std::vec::IntoIter<&'a Gateway> {
         let (count, preferred) = (all.len(), self.preferred());
@@ -136,15 +146,43 @@ impl Pool {
 
     /// Sends a hedged request. Starts with one gateway, and asks another whenever an answer is slow
     /// or invalid. Returns the first valid answer with the address of the gateway that sent it.
-    ///
-    /// Once all gateways have been asked and f + 1 have refused, the rest have [`READ_TIMEOUT`] to
-    /// finish. Otherwise a gateway that sends an endless answer could hold back the refusal.
+    /// Waits for a block that is on its way.
     pub(crate) async fn first_valid<W, T, F>(
         &self,
         delay: &HedgeDelay,
         ask: impl Fn(Api) -> F,
         header: impl Fn(&W) -> Option<&v1::Header>,
         check: impl Fn(W) -> Result<T, String>,
+    ) -> Result<(String, T), ClientError>
+    where
+        F: Future<Output = Result<tonic::Response<W>, tonic::Status>>,
+    {
+        let mut wait = Wait::up_to(self.patience);
+        loop {
+            let mut lacking = Lacking::default();
+            let error = match self.ask_in_turn(delay, &ask, &header, &check, &mut lacking).await {
+                Ok(found) => return Ok(found),
+                // Callers have other ways to read after these two.
+                Err(error @ (ClientError::TooOld(_) | ClientError::MayNotRead(_))) => return Err(error),
+                Err(error) => lacking.on_its_way(self).unwrap_or(error),
+            };
+            if !wait.outlasts(&error).await {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Asks each gateway once at most, and counts those that are `lacking` the answer.
+    ///
+    /// Once all gateways have been asked and f + 1 have refused, the rest have [`READ_TIMEOUT`] to
+    /// finish. Otherwise a gateway that sends an endless answer could hold back the refusal.
+    async fn ask_in_turn<W, T, F>(
+        &self,
+        delay: &HedgeDelay,
+        ask: &impl Fn(Api) -> F,
+        header: &impl Fn(&W) -> Option<&v1::Header>,
+        check: &impl Fn(W) -> Result<T, String>,
+        lacking: &mut Lacking,
     ) -> Result<(String, T), ClientError>
     where
         F: Future<Output = Result<tonic::Response<W>, tonic::Status>>,
@@ -159,7 +197,7 @@ impl Pool {
         loop {
             if asked.is_empty() {
                 let Some(next) = others.next() else { return Err(last) };
-                asked.push(self.ask_one(next, delay, &ask, &header, &check));
+                asked.push(self.ask_one(next, delay, ask, header, check));
             }
             if end.is_none() && refusals > 0 && others.len() == 0 && refusals >= self.weak_quorum() {
                 end = Some(Instant::now() + READ_TIMEOUT);
@@ -170,6 +208,7 @@ impl Pool {
                     Ok(found) => return Ok(found),
                     Err(why) => {
                         refusals += usize::from(is_refusal(&why));
+                        lacking.count(&why);
                         let mut is_outvoted = false;
                         if matches!(why, ClientError::NotFound(_)) {
                             pruned_lead += if why.is_pruned() { 1 } else { -1 };
@@ -182,7 +221,7 @@ impl Pool {
                 },
                 () = tokio::time::sleep(pause), if others.len() > 0 || end.is_some() => {
                     let Some(next) = others.next() else { return Err(last) };
-                    asked.push(self.ask_one(next, delay, &ask, &header, &check));
+                    asked.push(self.ask_one(next, delay, ask, header, check));
                 }
             }
         }
@@ -261,6 +300,7 @@ impl Pool {
 /// Whether a gateway has said that it cannot or will not give the answer.
 fn is_refusal(error: &ClientError) -> bool {
     matches!(error, ClientError::TooOld(_) | ClientError::NotFound(_) | ClientError::MayNotRead(_))
+        || error.is_on_its_way()
 }
 
 /// Whether the new `error` should replace the earlier error `last` as the one to report.

@@ -83,7 +83,7 @@ impl KeyHistory {
     /// it reads every block between two writes. It is safe to retry after an error.
     ///
     /// # Errors
-    /// If no gateway can be reached.
+    /// If no gateway can be reached, or a block is still [on its way](ClientError::is_on_its_way).
     pub async fn next(&mut self) -> Result<Option<PastWrite>, ClientError> {
         loop {
             if let Some(write) = self.found.pop_front() {

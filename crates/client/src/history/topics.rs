@@ -56,7 +56,8 @@ impl TopicHistory {
     /// Reads the next older entry; `None` if there is none. It is safe to retry after an error.
     ///
     /// # Errors
-    /// If no gateway can be reached, or none sends a valid answer.
+    /// If no gateway can be reached, none sends a valid answer, or a block is still
+    /// [on its way](ClientError::is_on_its_way).
     pub async fn next(&mut self) -> Result<Option<PastWrite>, ClientError> {
         loop {
             if let Some(write) = self.found.pop_front() {

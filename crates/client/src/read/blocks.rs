@@ -6,10 +6,10 @@
 //! keeps the one that delivers sooner.
 
 use super::block::VerifiedBlock;
-use super::feed::{Feed, Position, Received, forgery, is_forgery};
+use super::feed::{Feed, Position, Received, forgery, is_forgery, stray_ledger};
 use super::sources::forged;
 use crate::error::{ClientError, first_kept};
-use crate::gateways::{Api, Gateway, Pool};
+use crate::gateways::{Api, Gateway, Lacking, Pool, Wait};
 use crate::link::reason;
 use futures_util::future::join_all;
 use quorate_api::{Cause, Reason, v1};
@@ -26,6 +26,8 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// A race costs bandwidth. So while a stream stays behind, the number of periods between two races
 /// doubles, up to this limit.
 const MAX_RACE_INTERVAL: u32 = 4;
+/// The pause before the client asks gateways again that serve another ledger.
+const STRAY_PAUSE: Duration = Duration::from_secs(1);
 /// Follows a refusal for a missing right.
 const GRANT_BLOCKS: &str =
     "; a watch reads whole blocks, so an operator must run: quorate role allow ROLE read --all-apps";
@@ -49,8 +51,10 @@ pub(crate) struct BlockReader {
     waited: Duration,
     /// Whether a block has arrived since the end of the last period.
     has_advanced: bool,
+    /// The height of the next block when the current period began.
+    due: u64,
     /// The task that asks the gateways for their heights, between two periods.
-    heights: Option<JoinHandle<Vec<u64>>>,
+    heights: Option<JoinHandle<Vec<Option<Claim>>>>,
     /// How many periods lie between the last race and the next, and how many of them are left.
     race_interval: u32,
     next_race: u32,
@@ -59,10 +63,25 @@ pub(crate) struct BlockReader {
     failures: BTreeMap<usize, (Code, String)>,
     /// The error for a gateway in `failures` that has sent a false block.
     lie: Option<ClientError>,
+    /// The errors for the gateways in `failures` that serve another ledger.
+    strays: Vec<ClientError>,
+    /// The gateways in `failures` that lack the block.
+    lacking: Lacking,
+    /// The wait for the next block, if it is on its way, and when the next round may begin.
+    wait: Wait,
+    next_round: Option<tokio::time::Instant>,
     /// Whether `failures` has a gateway that the caller chose to leave.
     has_left: bool,
     /// Why the latest stream has failed.
     last_failure: String,
+}
+
+/// What a gateway says about itself.
+#[derive(Debug)]
+struct Claim {
+    ledger: Vec<u8>,
+    /// The height of its newest certified block.
+    height: u64,
 }
 
 /// Adds its own lifetime to a total, even if a future is cancelled.
@@ -79,17 +98,22 @@ impl BlockReader {
         Self {
             turn: pool.preferred(),
             gateways: pool.gateways(),
+            wait: Wait::up_to(pool.patience),
+            next_round: None,
             pool,
             proven: VecDeque::new(),
             next: Position { height: from.max(1), parent: None },
             feeds: Vec::new(),
             waited: Duration::ZERO,
             has_advanced: false,
+            due: from.max(1),
             heights: None,
             race_interval: 1,
             next_race: 0,
             failures: BTreeMap::new(),
             lie: None,
+            strays: Vec::new(),
+            lacking: Lacking::default(),
             has_left: false,
             last_failure: String::new(),
         }
@@ -104,6 +128,10 @@ impl BlockReader {
             self.follow_members();
             if self.feeds.is_empty() {
                 self.end_round()?;
+                if let Some(begin) = self.next_round {
+                    tokio::time::sleep_until(begin).await;
+                    self.next_round = None;
+                }
                 self.open_next(|_| true);
                 if self.feeds.is_empty() {
                     // All have failed, but the gateways have just changed.
@@ -133,7 +161,7 @@ impl BlockReader {
                 heights = period => {
                     drop(stopwatch);
                     match heights {
-                        Some(heights) => self.compare(&heights)?,
+                        Some(claims) => self.compare(&claims)?,
                         None => self.end_period(),
                     }
                 }
@@ -154,7 +182,8 @@ impl BlockReader {
     /// Gives all gateways a new chance.
     fn forgive(&mut self) {
         self.failures.clear();
-        self.lie = None;
+        self.strays.clear();
+        (self.lie, self.lacking) = (None, Lacking::default());
     }
 
     /// Takes over the client's present gateways. The streams of those that stay remain open.
@@ -193,7 +222,7 @@ impl BlockReader {
         self.proven.extend(blocks);
         self.feeds.swap(0, at);
         self.forgive();
-        self.has_left = false;
+        (self.has_left, self.wait) = (false, Wait::up_to(self.pool.patience));
         Ok(())
     }
 
@@ -210,6 +239,10 @@ impl BlockReader {
         if is_forgery(status) {
             self.lie = Some(forged(source, reason(&source.url, status)));
         }
+        let ledger = self.pool.root().ledger();
+        self.strays
+            .extend(stray_ledger(status).map(|found| ClientError::other_ledger(&source.url, found, ledger)));
+        self.lacking.count(&ClientError::of_status(&source.url, status));
         let why = format!("{}: {}", source.url, reason(&source.url, status));
         self.failures.insert(gateway, (status.code(), why.clone()));
         // If the gateway was racing, it has shown nothing about the others.
@@ -227,13 +260,32 @@ impl BlockReader {
         self.end_round()
     }
 
-    /// If every gateway has failed to send the next block, gives them all a new chance and returns the
-    /// reason. A gateway that the caller has left was perhaps only slow, so then only pruning is an
-    /// error.
+    /// If every gateway has failed to send the next block, gives them all a new chance. Returns the reason,
+    /// unless the block is on its way and there is time left to wait for it.
     fn end_round(&mut self) -> Result<(), ClientError> {
         if self.failures.len() < self.gateways.len() || !Arc::ptr_eq(&self.gateways, &self.pool.gateways()) {
             return Ok(());
         }
+        let (lacking, has_left) = (std::mem::take(&mut self.lacking), std::mem::take(&mut self.has_left));
+        let is_replaced = self.pool.is_replaced(self.strays.len(), lacking.gateways());
+        let (ended, pause) = if let Some(stray) = self.strays.pop().filter(|_| is_replaced) {
+            (Err(stray), Some(STRAY_PAUSE))
+        } else if let Some(error) = lacking.on_its_way(&self.pool) {
+            self.wait.next_pause().map_or((Err(error), None), |pause| (Ok(()), Some(pause)))
+        } else {
+            (self.failure(has_left), None)
+        };
+        self.next_round = pause.map(|pause| tokio::time::Instant::now() + pause);
+        if ended.is_err() {
+            self.wait = Wait::up_to(self.pool.patience);
+        }
+        self.forgive();
+        ended
+    }
+
+    /// The error for a round of failures. If the caller `has_left` a gateway, that one was perhaps only slow,
+    /// so then only pruning is an error.
+    fn failure(&mut self, has_left: bool) -> Result<(), ClientError> {
         let others = self.reason();
         let is_pruned = others.is_pruned();
         let error = match self.lie.take() {
@@ -242,8 +294,7 @@ impl BlockReader {
             }
             lie => lie.unwrap_or(others),
         };
-        self.forgive();
-        if std::mem::take(&mut self.has_left) && !is_pruned { Ok(()) } else { Err(error) }
+        if has_left && !is_pruned { Ok(()) } else { Err(error) }
     }
 
     /// Why no gateway sends the next block.
@@ -270,17 +321,31 @@ impl BlockReader {
             self.feeds.truncate(1);
         }
         self.next_race = self.next_race.saturating_sub(1);
-        self.heights = Some(tokio::spawn(heights(self.gateways.clone(), self.feeds[0].gateway)));
+        self.heights = Some(tokio::spawn(claims(self.gateways.clone(), self.feeds[0].gateway)));
     }
 
     /// Begins the next period. If f + 1 other gateways claim to have the next block, it exists,
     /// because at least one of them is honest. Then one of them joins the race. If the client knows
     /// fewer than f + 1 other gateways, all of them must make that claim.
-    fn compare(&mut self, heights: &[u64]) -> Result<(), ClientError> {
+    ///
+    /// Fails if the period has brought no block, and the others have moved on to another ledger.
+    fn compare(&mut self, claims: &[Option<Claim>]) -> Result<(), ClientError> {
         (self.heights, self.waited) = (None, Duration::ZERO);
-        let next = self.next.height;
+        let (next, ledger) = (self.next.height, self.pool.root().ledger());
+        let answers =
+            self.gateways.iter().zip(claims).filter_map(|(gateway, claim)| Some((gateway, claim.as_ref()?)));
+        let (own, strays): (Vec<_>, Vec<_>) = answers.partition(|(_, claim)| claim.ledger == ledger.0);
+        // The gateway that was not asked has an open stream, so it serves this ledger.
+        let is_replaced = self.pool.is_replaced(strays.len(), own.len() + 1);
+        let is_silent = std::mem::replace(&mut self.due, next) == next;
+        if let Some((gateway, claim)) = strays.first().filter(|_| is_silent && is_replaced) {
+            return Err(ClientError::other_ledger(&gateway.url, &claim.ledger, ledger));
+        }
+        let has_next = |claim: &Option<Claim>| {
+            claim.as_ref().is_some_and(|claim| claim.ledger == ledger.0 && claim.height >= next)
+        };
         let needed = self.pool.weak_quorum().min(self.gateways.len() - 1).max(1);
-        if heights.iter().filter(|height| **height >= next).count() < needed {
+        if claims.iter().filter(|claim| has_next(claim)).count() < needed {
             (self.race_interval, self.next_race) = (1, 0);
             return Ok(());
         }
@@ -290,7 +355,7 @@ impl BlockReader {
             }
         }
         if self.next_race == 0 {
-            self.open_next(|gateway| heights[gateway] >= next);
+            self.open_next(|gateway| has_next(&claims[gateway]));
             self.race_interval = (2 * self.race_interval).min(MAX_RACE_INTERVAL);
             // Only what arrives from now on decides the race.
             (self.next_race, self.has_advanced) = (self.race_interval, false);
@@ -306,18 +371,19 @@ fn poll_feeds(feeds: &mut [Feed], context: &mut Context<'_>) -> Poll<(usize, Rec
     polled.find(Poll::is_ready).unwrap_or(Poll::Pending)
 }
 
-/// The height of each gateway's newest certified block, as the gateway claims it. The height is 0
-/// for the gateway `except`, and for those that do not answer within a period.
-async fn heights(gateways: Arc<[Gateway]>, except: usize) -> Vec<u64> {
+/// What each gateway says about itself. `None` for the gateway `except`, and for those that do not answer
+/// within a period.
+async fn claims(gateways: Arc<[Gateway]>, except: usize) -> Vec<Option<Claim>> {
     let gateways = &gateways;
-    let height = |at: usize| async move {
+    let claim = |at: usize| async move {
         if at == except {
-            return 0;
+            return None;
         }
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
-        gateways[at].ask(PERIOD, ask).await.map_or(0, |status| status.certified)
+        let status = gateways[at].ask(PERIOD, ask).await.ok()?;
+        Some(Claim { ledger: status.ledger_id, height: status.certified })
     };
-    join_all((0..gateways.len()).map(height)).await
+    join_all((0..gateways.len()).map(claim)).await
 }
 
 #[cfg(test)]

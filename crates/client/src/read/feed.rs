@@ -1,8 +1,12 @@
 //! Receives a stream of blocks from one gateway, and verifies them.
+//!
+//! A subscription names no ledger, so a node of another one would keep it open until it has that height. The
+//! client therefore asks on the same connection which ledger the gateway serves.
 
 use super::block::VerifiedBlock;
 use crate::gateways::{Gateway, Meter, Pool, needs_token};
 use crate::link::NO_ANSWER;
+use futures_util::FutureExt;
 use quorate_api::v1;
 use quorate_types::Digest;
 use std::sync::Arc;
@@ -14,6 +18,8 @@ use tonic::Status;
 
 /// How long a gateway may take to open a stream.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between two questions about the ledger of a gateway whose stream is open.
+const LEDGER_INTERVAL: Duration = Duration::from_secs(5);
 /// If a stream ends after running at least this long, the client does not count that as a failure,
 /// and reconnects to the same gateway. Streams can end for harmless reasons: the members change, or
 /// the stream's access token expires.
@@ -92,6 +98,16 @@ pub(super) fn is_forgery(status: &Status) -> bool {
     std::error::Error::source(status).is_some_and(|source| source.is::<Forgery>())
 }
 
+/// Marks the end of a stream whose gateway reports this id of another ledger.
+#[derive(Debug, thiserror::Error)]
+#[error("it serves another ledger")]
+struct Stray(Vec<u8>);
+
+/// The id of the other ledger, if that is why a stream has ended with `status`.
+pub(super) fn stray_ledger(status: &Status) -> Option<&[u8]> {
+    Some(&std::error::Error::source(status)?.downcast_ref::<Stray>()?.0)
+}
+
 /// Proven blocks in order, or the reason why no more will come.
 pub(super) type Received = Result<Vec<VerifiedBlock>, Status>;
 
@@ -149,8 +165,9 @@ impl Feed {
         if !self.had_token && needs_token(status) && gateways[self.gateway].credentials.send() {
             return true;
         }
-        let is_fault = matches!(status.code(), tonic::Code::DataLoss | tonic::Code::Aborted);
-        !is_fault && self.stalls.is_none() && self.opened.elapsed() > MIN_STREAM_TIME
+        // The gateway has sent a false block, awaits the block itself, or serves another ledger.
+        let would_recur = matches!(status.code(), tonic::Code::DataLoss | tonic::Code::Aborted);
+        !would_recur && self.stalls.is_none() && self.opened.elapsed() > MIN_STREAM_TIME
     }
 }
 
@@ -160,8 +177,46 @@ impl Drop for Feed {
     }
 }
 
-/// Passes the gateway's proven blocks to `to`, until the stream fails or the receiver is dropped.
+/// Runs [`pass_on`] for as long as the gateway reports no other ledger.
 async fn read(
+    pool: &Pool,
+    gateway: &Gateway,
+    from: Position,
+    meter: &Meter,
+    to: &mpsc::Sender<Received>,
+) -> Result<(), Status> {
+    let first_check = check_ledger(pool, gateway).boxed().shared();
+    let checks = async {
+        let mut checked = first_check.clone().await;
+        while checked.is_ok() {
+            tokio::time::sleep(LEDGER_INTERVAL).await;
+            checked = check_ledger(pool, gateway).await;
+        }
+        checked
+    };
+    tokio::select! {
+        stray = checks => stray,
+        // Another ledger can cause any error: it lacks the block, refuses the token, or has other signers.
+        ended = pass_on(pool, gateway, from, meter, to) => first_check.clone().await.and(ended),
+    }
+}
+
+/// Fails if the gateway says that it serves another ledger. Without an answer, the stream itself must tell.
+async fn check_ledger(pool: &Pool, gateway: &Gateway) -> Result<(), Status> {
+    let mut api = gateway.stream_api(&Meter::default());
+    let answer = tokio::time::timeout(OPEN_TIMEOUT, api.get_status(v1::GetStatusRequest {})).await;
+    let Ok(Ok(answer)) = answer else { return Ok(()) };
+    let stray = Stray(answer.into_inner().ledger_id);
+    if stray.0 == pool.root().ledger().0 {
+        return Ok(());
+    }
+    let mut status = Status::aborted(stray.to_string());
+    status.set_source(Arc::new(stray));
+    Err(status)
+}
+
+/// Passes the gateway's proven blocks to `to`, until the stream fails or the receiver is dropped.
+async fn pass_on(
     pool: &Pool,
     gateway: &Gateway,
     from: Position,

@@ -155,6 +155,10 @@ impl Blocks {
     /// ([`ClientError::MayNotRead`]). Also if no gateway sends the block, and f + 1 of them say that
     /// they have pruned it ([`ClientError::is_pruned`]).
     /// If none sends it and one sends a false block, the error is [`ClientError::BadAnswer`].
+    /// If the gateways have come to serve another ledger, it is [`ClientError::OtherLedger`].
+    ///
+    /// For a block that a gateway has yet to fetch, this method waits until the client's timeout has passed
+    /// ([`ClientError::is_on_its_way`]).
     pub async fn next(&mut self) -> Result<VerifiedBlock, ClientError> {
         self.next_shared().await.map(Arc::unwrap_or_clone)
     }

@@ -1,7 +1,7 @@
 //! Chooses the gateway for a read of many requests, and says why if none can serve it.
 
 use crate::error::{ClientError, first_kept};
-use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT};
+use crate::gateways::{Api, Gateway, Lacking, Limit, Pool, READ_TIMEOUT, Wait};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::collections::VecDeque;
@@ -29,6 +29,11 @@ impl From<ClientError> for Lack {
 }
 
 impl Lack {
+    fn error(&self) -> &ClientError {
+        let (Self::NoProof { why, .. } | Self::Failed(why)) = self;
+        why
+    }
+
     pub(crate) fn into_error(self) -> ClientError {
         let (Self::NoProof { why, .. } | Self::Failed(why)) = self;
         why
@@ -60,17 +65,34 @@ impl Progress {
     }
 }
 
-/// Runs `read` on the first of `gateways` that can serve it.
-///
-/// The client interrupts no gateway. It asks another one too after a wait without `progress`, and
-/// these waits double.
+/// Runs `read` on the first of `gateways` that can serve it. Waits for a block that is on its way.
 pub(super) async fn from_any<'p, T, F: Future<Output = Result<T, Lack>>>(
     pool: &Pool,
     gateways: impl IntoIterator<Item = &'p Gateway>,
     progress: &Progress,
     read: impl Fn(&'p Gateway) -> F,
 ) -> Result<T, Lack> {
-    let mut waiting: VecDeque<_> = gateways.into_iter().map(|gateway| (gateway, Duration::ZERO)).collect();
+    let (gateways, mut wait) = (Vec::from_iter(gateways), Wait::up_to(pool.patience));
+    loop {
+        let lack = match ask_in_turn(pool, &gateways, progress, &read).await {
+            Ok(found) => return Ok(found),
+            Err(lack) => lack,
+        };
+        if !wait.outlasts(lack.error()).await {
+            return Err(lack);
+        }
+    }
+}
+
+/// The client interrupts no gateway. It asks another one too after a wait without `progress`, and
+/// these waits double.
+async fn ask_in_turn<'p, T, F: Future<Output = Result<T, Lack>>>(
+    pool: &Pool,
+    gateways: &[&'p Gateway],
+    progress: &Progress,
+    read: &impl Fn(&'p Gateway) -> F,
+) -> Result<T, Lack> {
+    let mut waiting: VecDeque<_> = gateways.iter().map(|gateway| (*gateway, Duration::ZERO)).collect();
     let (mut asked, mut patience) = (FuturesUnordered::new(), READ_TIMEOUT);
     let (mut behind_since, mut lacks, mut refusals) = (None, Vec::new(), [0; 2]);
     while !refusals.contains(&pool.witnesses()) {
@@ -105,16 +127,26 @@ pub(super) async fn from_any<'p, T, F: Future<Output = Result<T, Lack>>>(
             Err(_) => patience *= 2,
         }
     }
-    Err(verdict(lacks, pool.witnesses()))
+    Err(verdict(pool, lacks))
 }
 
-/// Picks the reason to report. It takes `witnesses` gateways to include an honest one.
-pub(super) fn verdict(lacks: Vec<Lack>, witnesses: usize) -> Lack {
+/// Picks the reason to report.
+pub(super) fn verdict(pool: &Pool, lacks: Vec<Lack>) -> Lack {
+    let mut lacking = Lacking::default();
+    lacks.iter().for_each(|lack| lacking.count(lack.error()));
+    weigh(lacks, pool.witnesses(), lacking.on_its_way(pool))
+}
+
+/// It takes `witnesses` gateways to include an honest one. `on_its_way` is the error if a block may still come.
+fn weigh(lacks: Vec<Lack>, witnesses: usize, on_its_way: Option<ClientError>) -> Lack {
     use ClientError::{BadAnswer, MayNotRead, NotFound, TooOld, Unreachable};
     let agree = |says: fn(&Lack) -> bool| lacks.iter().filter(|lack| says(lack)).count() >= witnesses;
     let has_no_proof = agree(|lack| matches!(lack, Lack::NoProof { .. }));
     let is_forbidden = agree(|lack| matches!(lack, Lack::Failed(MayNotRead(_))));
     let is_missing = agree(|lack| matches!(lack, Lack::Failed(NotFound(_))));
+    if let Some(error) = on_its_way.filter(|_| !has_no_proof && !is_forbidden) {
+        return error.into();
+    }
     let rank = |lack: &Lack| match lack {
         // The read goes on in another way, which a single liar must not prevent.
         Lack::NoProof { until, .. } if has_no_proof => Some((0, *until)),
@@ -144,11 +176,11 @@ mod tests {
         let lie = || ClientError::BadAnswer { endpoint: String::new(), why: String::new() }.into();
         let no_proof = |until| Lack::NoProof { until, why: ClientError::pruned("") };
         let pruned = || ClientError::pruned("").into();
-        let found = verdict(vec![pruned(), lie(), no_proof(5), pruned()], 2);
+        let found = weigh(vec![pruned(), lie(), no_proof(5), pruned()], 2, None);
         assert!(matches!(found, Lack::Failed(ClientError::BadAnswer { .. })), "{found:?}");
-        let found = verdict(vec![lie(), no_proof(u64::MAX), no_proof(5)], 2);
+        let found = weigh(vec![lie(), no_proof(u64::MAX), no_proof(5)], 2, None);
         assert!(matches!(found, Lack::NoProof { until: 5, .. }), "{found:?}");
-        let found = verdict(vec![ClientError::MayNotRead(String::new()).into()], 2);
+        let found = weigh(vec![ClientError::MayNotRead(String::new()).into()], 2, None);
         assert!(matches!(found, Lack::Failed(ClientError::Unreachable(_))), "{found:?}");
     }
 }

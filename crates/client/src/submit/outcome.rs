@@ -136,7 +136,8 @@ pub enum Outcome {
 
 impl Outcome {
     /// Whether the outcome is unknown, and a gateway has named `code` as a possible cause:
-    /// [`ErrorCode::Pruned`] if it lacks old blocks, or [`ErrorCode::Busy`] if it has turned the client away.
+    /// [`ErrorCode::Pruned`] if it has removed old blocks, [`ErrorCode::NotReady`] if it has yet to fetch some,
+    /// or [`ErrorCode::Busy`] if it has turned the client away.
     pub fn is_unknown_for(&self, code: ErrorCode) -> bool {
         matches!(self, Self::Unknown { why, .. } if why.contains(code.code()))
     }

@@ -9,7 +9,7 @@ use super::outcome::Outcome;
 use super::receipts::{outcome_from, permanent_fault};
 use super::routes::{Attempts, MIN_AVOIDANCE, Route, TICK_INTERVAL, best};
 use super::stream::{STREAM_QUEUE, StreamEvent, SubmitStream};
-use crate::gateways::{Gateway, Known, Pool, Trust};
+use crate::gateways::{Gateway, Known, Pool, Trust, may_come};
 use quorate_api::v1;
 use quorate_types::{ErrorCode, SignedTransaction, TransactionId, limits};
 use std::collections::HashMap;
@@ -41,6 +41,9 @@ const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 /// How long the client keeps retrying when gateways answer `NumberOutsideWindow`. A lagging gateway
 /// may refuse a valid number because it has not executed the lower numbers yet.
 const WINDOW_RETRY_LIMIT: Duration = Duration::from_secs(2);
+/// How long the client keeps asking gateways that are not ready, although a quorum has pruned the transaction's
+/// block. An archive may just be starting.
+const OUTVOTED_RETRY_LIMIT: Duration = Duration::from_secs(2);
 /// How long the client avoids a gateway that is not ready.
 const NOT_READY_AVOIDANCE: Duration = Duration::from_millis(500);
 
@@ -294,8 +297,12 @@ impl SubmitTask {
         // A16: a budget drains over a day, so waiting for it would only end in a timeout.
         let over_budget = code == ErrorCode::Busy && refused.over_budget;
         let what = if over_budget { Denial::OverBudget.to_string() } else { code.text().what.to_owned() };
+        let pruned = first.attempts.refused.values().filter(|said| **said == ErrorCode::Pruned).count();
+        let is_outvoted = code == ErrorCode::NotReady
+            && first.attempts.started.elapsed() >= OUTVOTED_RETRY_LIMIT
+            && !may_come(&self.trust.root().members().quorums(), self.routes.len() - pruned, pruned);
         let temporary = match code {
-            _ if over_budget => false,
+            _ if over_budget || is_outvoted => false,
             ErrorCode::Busy | ErrorCode::NotReady => true,
             ErrorCode::NumberOutsideWindow => first.attempts.started.elapsed() < WINDOW_RETRY_LIMIT,
             _ => false,
@@ -318,7 +325,7 @@ impl SubmitTask {
             self.prefer_another_than(index);
         }
         if !temporary {
-            self.weigh_refusals(id, code);
+            self.weigh_refusals(id, if is_outvoted { ErrorCode::Pruned } else { code });
         }
     }
 

@@ -136,6 +136,8 @@ impl From<ClientError> for Problem {
                     .titled("the proxy's key may not read this")
                     .fix("ask for less, or ask the operators for the right: quorate role allow")
             }
+            ErrorCode::WrongLedger => Self::new(StatusCode::SERVICE_UNAVAILABLE, code, detail)
+                .fix("after a reopening, restart the proxy with the new genesis"),
             ErrorCode::NotFound => Self::new(StatusCode::NOT_FOUND, code, detail),
             ErrorCode::Pruned => {
                 let mut problem = Self::new(StatusCode::GONE, code, detail)

@@ -216,6 +216,8 @@ impl Watch {
         while Instant::now() < end
             && let Ok(found) = timeout_at(end, self.step()).await
         {
+            // The watch outwaits a block that is on its way. `step` pauses between its attempts.
+            let found = found.or_else(|error| if error.is_on_its_way() { Ok(None) } else { Err(error) });
             if let Some(changes) = found? {
                 let (height, may_miss_expiries) = (self.height, self.may_miss_expiries == Some(true));
                 return Ok(format!(

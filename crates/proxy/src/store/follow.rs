@@ -3,7 +3,7 @@
 use super::cache::BlockRecord;
 use super::ledger::{Block, Executed, Feed, Gap, Ledger, Point, State};
 use super::patience::Patience;
-use super::{Shared, lock};
+use super::{START_TIMEOUT, Shared, lock};
 use quorate_types::coord::Request;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,13 @@ use tokio::time::{Instant, sleep, sleep_until};
 const BLOCK_PAUSE: Duration = Duration::from_millis(100);
 /// The pause after a download has failed.
 pub(super) const DOWNLOAD_PAUSE: Duration = Duration::from_secs(1);
+
+impl Shared {
+    /// Whether the mirror has waited for a block that was on its way, within the last `time`.
+    pub(super) fn has_awaited_within(&self, time: Duration) -> bool {
+        lock(&self.awaited).is_some_and(|at| at.elapsed() < time)
+    }
+}
 
 /// Makes a revision if the history lacks the newest one. Go's `Mutex` and `Election` watch from the
 /// newest revision, and would be told that it is compacted.
@@ -101,6 +108,14 @@ pub(super) async fn follow_up_to(shared: &Shared, ledger: &impl Ledger, last: u6
                     patience.excuse(begun.elapsed());
                 }
                 Err(Gap::Pruned) => return Ok(()),
+                Err(Gap::OnItsWay(why)) => {
+                    if !shared.has_awaited_within(START_TIMEOUT) {
+                        tracing::warn!("the proxy waits for block {}: {why}", height + 1);
+                    }
+                    *lock(&shared.awaited) = Some(Instant::now());
+                    *lock(&shared.feed_failure) = Some(why);
+                    sleep(BLOCK_PAUSE).await;
+                }
                 Err(Gap::Unavailable(why)) => {
                     tracing::debug!("no gateway sends block {}: {why}", height + 1);
                     *lock(&shared.feed_failure) = Some(why);

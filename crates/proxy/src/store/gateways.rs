@@ -163,6 +163,7 @@ impl Feed for Blocks {
                 bundles: block.transactions.into_iter().filter_map(executed).collect(),
             }),
             Err(error) if error.is_pruned() => Err(Gap::Pruned),
+            Err(error) if error.is_on_its_way() => Err(Gap::OnItsWay(error.to_string())),
             // One gateway has forged a block that the others have pruned.
             Err(error @ ClientError::BadAnswer { .. }) if error.first_kept().is_some() => Err(Gap::Pruned),
             Err(error) => Err(Gap::Unavailable(error.to_string())),

@@ -71,6 +71,8 @@ pub(crate) struct Executed {
 pub(crate) enum Gap {
     /// The replicas no longer have it.
     Pruned,
+    /// A replica has yet to fetch it.
+    OnItsWay(String),
     Unavailable(String),
 }
 

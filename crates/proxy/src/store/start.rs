@@ -65,10 +65,14 @@ async fn resume(shared: &Shared, ledger: &impl Ledger, height: u64, current: Poi
     }
     // After a long pause, the blocks could take much longer than a download.
     let limit = START_TIMEOUT + Duration::from_secs(current.head.bytes / DOWNLOAD_RATE);
-    timeout(limit, follow_up_to(shared, ledger, current.height))
-        .await
-        .map_err(|_| format!("the blocks after {height} take more than {} s", limit.as_secs()))?
-        .map_err(|why| format!("{FOREIGN} ({why})"))?;
+    loop {
+        match timeout(limit, follow_up_to(shared, ledger, current.height)).await {
+            Ok(followed) => break followed.map_err(|why| format!("{FOREIGN} ({why})"))?,
+            // A download would tell watches that revisions are compacted, although their blocks will come.
+            Err(_) if shared.has_awaited_within(limit) => {}
+            Err(_) => return Err(format!("the blocks after {height} take more than {} s", limit.as_secs())),
+        }
+    }
     match *shared.applied.borrow() {
         at if at.height < current.height => Err(format!("the replicas have pruned block {}", at.height + 1)),
         at if at.head != current.head => Err(FOREIGN.to_owned()),

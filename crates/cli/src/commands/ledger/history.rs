@@ -9,6 +9,7 @@ use crate::context::Context;
 use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
+use crate::outcome::look_up;
 use crate::output::{Format, List, Output, time};
 use crate::safe_files;
 use crate::schema::Schema;
@@ -155,7 +156,7 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
         };
         names.add(&client, [write.sender]).await;
         let receipt = match &asked.range.receipts {
-            Some(directory) => Some(save_receipt(&client, &write, directory).await?),
+            Some(directory) => Some(save_receipt(context, &client, &write, directory).await?),
             None => None,
         };
         let document = WriteDocument::of(&write, names.sender(&write.sender), receipt);
@@ -321,14 +322,19 @@ fn cells(output: Output, write: &PastWrite, names: &KeyNames) -> [String; 6] {
 }
 
 /// Saves the receipt for `write` in `directory`, and returns the path of the file.
-async fn save_receipt(client: &Client, write: &PastWrite, directory: &Path) -> Result<String> {
+async fn save_receipt(
+    context: &Context,
+    client: &Client,
+    write: &PastWrite,
+    directory: &Path,
+) -> Result<String> {
     let missing = |outcome: Outcome| {
         Failure::new(if is_pruned(&outcome) { ErrorCode::Pruned } else { ErrorCode::NotFound })
             .what(format!("no gateway has the receipt of transaction {}", write.id))
             .why(outcome.to_string())
             .fix("ask a replica that keeps all blocks: --endpoint URL")
     };
-    let done = match client.outcome(write.id, RECEIPT_WAIT).await? {
+    let done = match look_up(context, client, write.id, RECEIPT_WAIT).await? {
         Outcome::Committed(done) => done,
         other => return Err(missing(other)),
     };

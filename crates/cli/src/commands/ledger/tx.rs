@@ -13,7 +13,7 @@ use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::outcome::{
-    Committed, Write, committed, line, save_proof, settled, submit_signed, to_hex, txid, void_text,
+    Committed, Write, committed, line, look_up, save_proof, settled, submit_signed, to_hex, txid, void_text,
     with_progress, with_sender,
 };
 use crate::output::time;
@@ -232,7 +232,7 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
     let kept = client.session().pending().and_then(|pending| pending.find(&id));
     let outcome = match kept {
         Some(signed) if wait => submit_signed(context, &client, signed, receipt.is_some()).await?,
-        _ => with_progress(context, client.outcome(id, timeout)).await?,
+        _ => with_progress(context, look_up(context, &client, id, timeout)).await?,
     };
     save_proof(receipt, &outcome)?;
     if let Outcome::Committed(done) | Outcome::Failed(done) = &outcome {
@@ -266,7 +266,7 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
 async fn show(context: &Context, id: &str) -> Result {
     let id = txid(id)?;
     let client = context.client(None).await?;
-    let outcome = client.outcome(id, Duration::ZERO).await?;
+    let outcome = look_up(context, &client, id, Duration::ZERO).await?;
     let Some(done) = outcome.done() else {
         if is_pruned(&outcome) {
             let failure = Failure::new(ErrorCode::Pruned)

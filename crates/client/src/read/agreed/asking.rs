@@ -138,7 +138,8 @@ fn count(
 fn failure(pool: &Pool, members: usize, problems: impl Iterator<Item = Problem>) -> Error {
     let needed = pool.weak_quorum();
     let errors = problems.map(|(Problem::Passing(error) | Problem::Lasting(error))| Lack::Failed(error));
-    let problems = match verdict(errors.collect(), pool.witnesses()).into_error() {
+    let problems = match verdict(pool, errors.collect()).into_error() {
+        error if error.is_on_its_way() && members < needed => return error.into(),
         ClientError::Unreachable(problems) => problems,
         other if members >= needed => other.to_string(),
         other => return other.into(),

@@ -1,11 +1,13 @@
 //! Tests how a client's stream of blocks behaves when a gateway omits, repeats or alters blocks.
 
+mod awaited;
 mod changing;
 mod downloads;
 mod gaps;
 mod links;
 mod pair;
 mod proofs;
+mod strays;
 
 use super::*;
 use crate::gateways::{Clock, Credentials, Gateway, Trust};
@@ -93,6 +95,11 @@ fn ledger(trust: &TrustRoot, blocks: Vec<Vec<(Operation, OperationOutput)>>) -> 
         }
     };
     (1..).zip(blocks).map(block).collect()
+}
+
+/// The status of a gateway of [`trust_root`].
+fn status(certified: u64) -> v1::Status {
+    v1::Status { ledger_id: trust_root().ledger().0.to_vec(), certified, ..Default::default() }
 }
 
 fn put(key: &str, value: &str) -> (Operation, OperationOutput) {

@@ -86,6 +86,33 @@ async fn c3_an_attempt_ends_with_enough_equal_refusals_or_with_the_last_one() {
     }
 }
 
+/// The gateway that is not ready may be fetching the block with the receipt.
+#[tokio::test(start_paused = true)]
+async fn c3_only_a_quorum_that_has_pruned_the_block_overrules_a_gateway_that_is_not_ready() {
+    use ErrorCode::{NotReady, Pruned};
+    for (codes, is_over) in
+        [([Pruned, Pruned, NotReady, NotReady], false), ([Pruned, Pruned, Pruned, NotReady], true)]
+    {
+        let (routes, _waiting) = routes(4);
+        let gateways = Vec::from_iter(routes[..3].iter().map(|route| route.url.clone()));
+        let mut task = task(routes);
+        let (id, (reply, mut outcome)) = (TransactionId([1; 32]), oneshot::channel());
+        task.submissions.insert(id, vec![Submission { attempts: attempts(), reply }]);
+        let mut refuse = |index: usize| {
+            task.submissions.get_mut(&id).unwrap()[0].attempts.waiting.insert(index, Instant::now());
+            task.on_refused(index, id, &v1::Refused { code: codes[index].to_string(), ..Default::default() });
+        };
+        (0..4).for_each(&mut refuse);
+        assert!(outcome.try_recv().is_err());
+        tokio::time::advance(OUTVOTED_RETRY_LIMIT).await;
+        (2..4).for_each(refuse);
+        assert_eq!(
+            outcome.try_recv().ok(),
+            is_over.then_some(Outcome::Refused { id, code: Pruned, gateways })
+        );
+    }
+}
+
 #[tokio::test]
 async fn a_caller_whose_deadline_passes_learns_that_no_gateway_has_answered() {
     let (routes, _waiting) = routes(4);

@@ -98,7 +98,7 @@ impl Search {
                     (self.low, self.before) = (self.next + 1, None);
                     return Ok(());
                 }
-                Err(Gap::Unavailable(why)) => return Err(Missing::Unavailable(why)),
+                Err(Gap::OnItsWay(why) | Gap::Unavailable(why)) => return Err(Missing::Unavailable(why)),
             };
             self.next += 1;
             match self.examine(&block) {

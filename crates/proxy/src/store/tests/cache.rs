@@ -230,6 +230,19 @@ async fn blocks_that_never_come_lead_to_a_download() {
     assert_eq!((store.mirror().latest().revision(), metric(&store, "downloads_total")), (62, 1));
 }
 
+#[tokio::test(start_paused = true)]
+async fn blocks_that_are_on_their_way_cost_no_history() {
+    let (site, memory) = filled().await;
+    age(&memory);
+    memory.switch(|now| now.awaited = u64::MAX);
+    let arrival = async {
+        tokio::time::sleep(Duration::from_secs(200)).await;
+        memory.switch(|now| now.awaited = 0);
+    };
+    let (store, ()) = tokio::join!(site.start(&memory), arrival);
+    assert_eq!((watch(&store, "", 23), metric(&store, "downloads_total")), (Ok((23..=62).collect()), 0));
+}
+
 #[cfg(target_os = "linux")]
 #[tokio::test(start_paused = true)]
 async fn a_full_disk_stops_only_the_cache_and_only_for_a_while() {

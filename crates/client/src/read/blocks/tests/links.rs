@@ -47,7 +47,7 @@ async fn answer(State(mock): State<Arc<Mock>>, request: Request) -> Response {
     let from = |height: u64| mock.blocks.iter().skip(usize::try_from(height).unwrap() - 1).map(framed);
     let certified = mock.blocks.len() as u64;
     let messages: Vec<Vec<u8>> = match &method[..] {
-        "GetStatus" => vec![framed(&v1::Status { certified, ..Default::default() })],
+        "GetStatus" => vec![framed(&status(certified))],
         "GetBlock" => from(v1::GetBlockRequest::decode(request).unwrap().height).take(1).collect(),
         "ReadList" => {
             let entries =

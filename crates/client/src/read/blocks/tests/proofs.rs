@@ -20,7 +20,7 @@ async fn serve(blocks: Vec<v1::Block>, has_headers: bool) -> (Arc<Pool>, Arc<Mut
             blocks.iter().skip(usize::try_from(height).unwrap().checked_sub(1).unwrap_or(blocks.len() - 1));
         match method {
             "GetBlock" => Ok(vec![framed(rest.next().ok_or_else(|| Status::not_found(""))?)]),
-            "GetStatus" => Ok(vec![framed(&v1::Status { certified: 3, ..Default::default() })]),
+            "GetStatus" => Ok(vec![framed(&status(3))]),
             "GetHeaders" if has_headers => {
                 let link = |block: v1::Block| v1::CertifiedHeader {
                     header: block.header,
