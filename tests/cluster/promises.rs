@@ -11,5 +11,6 @@ mod reopened;
 mod reopened_for_released_clients;
 mod roles_for_released_clients;
 mod same_output;
+mod stored_backups;
 mod stored_ledgers;
 pub(crate) mod upgrades;

@@ -39,6 +39,17 @@
 # format-4/reopened.tar.gz has single files from `quorate reopen all`, on a testnet with the entry "a" in
 # the topic "t". crates/storage/src/opening/tests.rs opens them.
 #
+# Each archive in backups has a backup that the commit in its name has made, beside the node that it is from.
+# tests/cluster/promises/stored_backups.rs opens them. With that commit built in ../old:
+#
+#   QUORATE=../old/target/debug/quorate tests/ledgers/make.sh backups 244d9de
+#
+# The archive in release-0.2 is a pair from commit 242e14db. The one in release-0.4 is from commit 5399887c, and
+# has a held raise, a receipt and a sealed value. They are made as the one in format-3 is.
+#
+# given-up/given-up is from `quorate node give-up --dir node0 --up-to 17` on format-1/pruned.
+# crates/storage/src/blocks/absence.rs opens it.
+#
 # The script needs bash, python3, openssl and tar.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -48,7 +59,7 @@ export CARELESS_IS_THE_PROGRAM=1
 into=$here/${1:?name the format, as in format-1}
 work=$(mktemp -d)
 export CARGO_HOME=${CARGO_HOME:-$HOME/.cargo} RUSTUP_HOME=${RUSTUP_HOME:-$HOME/.rustup} HOME=$work
-trap 'cd /; for net in whole pruned panicked paged roles coord contracts trades copied; do "$quorate" -q testnet down "$work/$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
+trap 'cd /; for net in "$work"/*/; do "$quorate" -q testnet down "$net" 2> /dev/null || true; done; rm -rf "$work"' EXIT
 mkdir -p "$into"
 
 q() { "$quorate" -q "$@" > /dev/null; }
@@ -232,6 +243,60 @@ if [ "$1" = sql-2 ]; then
   q tx submit --file - <<< '{"operations":[{"expire":{"key":"short","lasts-ms":1000}},{"expire":{"key":{"hex":"ff00"},"lasts-ms":2000}}]}'
   q sql query --db copy.sqlite 'select 1'
   pack copied
+  exit
+fi
+
+# A backup of two runs, with a change of members between them. The second run adds blocks above the stored state,
+# and enough bytes to seal a block file. The node has one more entry than the backup.
+if [ "$1" = backups ]; then
+  name=${2:?name the commit, as in 244d9de}
+  declare -A hosts=([244d9de]=1 [58b0eafc]=2 [00811324]=3 [242e14db]=4 [06e040b4]=5 [5399887c]=6)
+  cd "$work"
+  q testnet new "$name" -n 1 --allow-crash-only --address "127.77.244.${hosts[$name]}" --base-port 18560 --checkpoint-every 16
+  q testnet up "$name" --detach
+  cd "$name"
+  # The two oldest programs copy nothing beyond a checkpoint.
+  back_up() {
+    if [ "${hosts[$name]}" -le 2 ]; then for number in $(seq 18); do q kv put count "$number"; done; fi
+    q backup create backup --dir node0
+  }
+  q topic append journal first-entry
+  back_up
+  q member rotate --dir node0 --key keys/operator.pem
+  until_true begun 1
+  for number in $(seq 5); do q kv put long "$(printf '%060000d' "$number")"; done
+  q topic append journal second-entry
+  back_up
+  q topic append journal third-entry
+  pack "$name"
+  exit
+fi
+
+# A pair, whose standby has every block.
+if [ "$1" = release-0.2 ]; then
+  cd "$work"
+  q testnet new pair --standby --address 127.77.245.1 --base-port 18570 --checkpoint-every 8
+  q testnet up pair --detach
+  cd pair
+  q topic append journal first-entry
+  for number in $(seq 12); do q kv put "key/$number" "$number"; done
+  pack pair
+  exit
+fi
+
+# A ledger below the newest rules, whose node holds a raise that a second operator has yet to approve.
+if [ "$1" = release-0.4 ]; then
+  cd "$work"
+  q testnet new held -n 1 --allow-crash-only --operators 2 --address 127.77.245.2 --base-port 18570 --checkpoint-every 8
+  q testnet up held --detach --only 0
+  cd held
+  until_true q status
+  q topic append journal first-entry
+  q reader new --out reader.pem
+  q kv put deal 'price 40' --for @reader.pem.pub --receipt receipt.json
+  for number in $(seq 12); do q kv put "key/$number" "$number"; done
+  q --key keys/operator.pem rules propose
+  pack held
   exit
 fi
 

@@ -1,6 +1,8 @@
 //! Opens the ledgers in tests/ledgers, which were written by older versions, and commits new
 //! transactions to them.
 
+use crate::faults::clocks::SharedClock;
+use crate::operate::reopening::json;
 use support::harness::{Net, Place, all_equal, same_in_all, until};
 
 fn executed(net: &Net<'_>) -> u64 {
@@ -155,4 +157,51 @@ fn a_ledger_with_trades_replays_to_the_same_headers() {
     let verified = place.unpacked("rules-7", "trades").json(&["verify", "node0", "--replay"]);
     assert_eq!((&verified["replayed"], &verified["blocks"]), (&true.into(), &96.into()));
     assert_eq!(verified["head"], "8aad60d3fe30e38949346a4f980801251b6b5a93557842cd62a362de299a3cb7");
+}
+
+#[test]
+fn a_pair_of_version_0_2_opens_whole_and_goes_on() {
+    let place = Place::new();
+    let net = place.unpacked("release-0.2", "pair");
+    for node in ["node0", "node1"] {
+        let verified = net.json(&["verify", node, "--replay"]);
+        assert_eq!(verified["head"], "0ac5466ec7db295935838833fb76915c8e54aa5caca6ef6c2027dc570751ad4e");
+    }
+    net.succeed(&["testnet", "up", "--detach", "--only", "0,1"]);
+    until("both run", || net.status().0);
+    json(&net, "topic append journal second-entry");
+    assert_eq!(json(&net, "kv get key/7")["value"], "7");
+    assert_eq!(json(&net, "topic read journal")["entries"][0]["entry"], "first-entry");
+    until("the standby has every block", || all_equal(&net));
+    net.succeed(&["testnet", "down"]);
+    net.succeed(&["verify", "compare", "node0", "node1"]);
+}
+
+#[test]
+fn a_directory_of_version_0_4_keeps_its_raise_its_receipt_and_its_sealed_value() {
+    /// When the archive was made, in seconds since 1970. A held raise expires by the node's clock.
+    const MADE: i64 = 1_799_434_920;
+    let mut place = Place::new();
+    SharedClock::preload(&mut place).set(MADE - (quorate_system::wall_ms() / 1_000).cast_signed());
+    let net = place.unpacked("release-0.4", "held");
+    let verified = json(&net, "verify node0 --replay");
+    assert_eq!(verified["head"], "0d23b33c601dbba402dd2c141ad88eb9f759873164d95f4f925440d41fc440e9");
+    let receipt = json(&net, "receipt verify receipt.json");
+    net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
+    until("the node votes", || net.status().0);
+    let status = net.json(&["tx", "status", receipt["txid"].as_str().unwrap()]);
+    assert_eq!((&status["outcome"], &status["height"]), (&receipt["outcome"], &receipt["height"]));
+    assert_eq!(net.text("kv get deal --open reader.pem").trim(), "price 40");
+    runs_with_rules(&net, 1);
+    let held = json(&net, "proposal list")["proposals"][0]["id"].take();
+    net.succeed(&[
+        "--timeout",
+        "60s",
+        "--key",
+        "keys/operator2.pem",
+        "proposal",
+        "approve",
+        held.as_str().unwrap(),
+    ]);
+    runs_with_rules(&net, 7);
 }
