@@ -12,7 +12,10 @@ use crate::query::Page;
 use std::collections::VecDeque;
 use std::fmt;
 use std::path::PathBuf;
+use std::time::Duration;
 
+/// How long a server may be silent.
+pub const PATIENCE: Duration = Duration::from_secs(30);
 /// How many bytes of rows a reader holds at once.
 const PAGE_BYTES: usize = 2 << 20;
 const PAGE_ROWS: usize = 1_000;
@@ -55,7 +58,7 @@ impl Location {
     pub(crate) fn open(&self, access: Access) -> Result<Box<dyn Database>> {
         Ok(match &self.0 {
             Place::File(path) => Box::new(Sqlite::open(path, access)?),
-            Place::Server(target) => Box::new(postgres::Postgres::connect(target)?),
+            Place::Server(target) => Box::new(postgres::Postgres::connect(target, access)?),
         })
     }
 }

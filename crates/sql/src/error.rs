@@ -16,6 +16,9 @@ pub enum Error {
     /// The database cannot be reached, or is busy. That may pass.
     #[error("{0}")]
     Away(String),
+    /// The session has given no sign of life for too long. A new one may work.
+    #[error("{0}")]
+    Silent(String),
     /// The database's disk is full.
     #[error("{0}")]
     Full(String),
@@ -101,6 +104,7 @@ impl Error {
             self,
             Self::Location(_)
                 | Self::Away(_)
+                | Self::Silent(_)
                 | Self::Full(_)
                 | Self::Denied(_)
                 | Self::ReadOnly(_)

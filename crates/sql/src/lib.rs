@@ -31,7 +31,7 @@ pub use base::{Base, BaseState};
 pub use cell::Cell;
 pub use check::Report;
 pub use copy::{Head, LedgerCopy};
-pub use db::Location;
+pub use db::{Location, PATIENCE};
 pub use error::{Error, Result};
 pub use follower::{Block, Follower};
 pub use json::why_no_fields;

@@ -8,6 +8,7 @@ mod guides;
 mod limits;
 mod random_edits;
 mod settings;
+mod silence;
 mod stops;
 mod upkeep;
 

@@ -7,9 +7,11 @@ mod ask;
 mod connect;
 mod definitions;
 mod lock;
+mod session;
 mod settings;
 mod syntax;
 mod tls;
+mod trouble;
 mod verifier;
 
 pub(super) use connect::Target;
@@ -20,12 +22,13 @@ use crate::cell::{Cell, Row};
 use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, Kind, Table, definitions};
 use crate::query::Page;
+use futures_util::TryStreamExt;
 use lock::Lock;
-use postgres::Client;
-use postgres::error::SqlState;
-use postgres::fallible_iterator::FallibleIterator;
-use postgres::types::{ToSql, Type};
+use session::Session;
 use std::error::Error as _;
+use std::pin::pin;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{ToSql, Type};
 
 const DIALECT: Dialect = Dialect {
     serial: "bigint",
@@ -57,7 +60,7 @@ const IDENTIFY_HEAD: &str = "alter table quorate.head replica identity full";
 const PLANNER: [&str; 4] = ["enable_seqscan", "enable_hashjoin", "enable_mergejoin", "jit"];
 
 pub(super) struct Postgres {
-    client: Client,
+    session: Session,
     is_standby: bool,
     /// Whether the session is ours alone, and ends with the connection.
     is_direct: bool,
@@ -65,8 +68,8 @@ pub(super) struct Postgres {
 }
 
 /// The kind of an error chooses the advice. A follower outlasts them all.
-impl From<postgres::Error> for Error {
-    fn from(error: postgres::Error) -> Self {
+impl From<tokio_postgres::Error> for Error {
+    fn from(error: tokio_postgres::Error) -> Self {
         let Some(refusal) = error.as_db_error() else {
             let text = error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"));
             let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
@@ -109,8 +112,8 @@ fn borrowed<'a>(values: &'a [Value<'_>]) -> Vec<(&'a (dyn ToSql + Sync), Type)> 
     values.iter().map(|(value, kind)| (&**value as &(dyn ToSql + Sync), kind.clone())).collect()
 }
 
-fn cells(row: &postgres::Row) -> std::result::Result<Row, postgres::Error> {
-    let cell = |(at, column): (usize, &postgres::Column)| {
+fn cells(row: &tokio_postgres::Row) -> std::result::Result<Row, tokio_postgres::Error> {
+    let cell = |(at, column): (usize, &tokio_postgres::Column)| {
         Ok(match *column.type_() {
             Type::BYTEA => row.try_get::<_, Option<_>>(at)?.map(Cell::Bytes).into(),
             Type::TEXT => row.try_get::<_, Option<_>>(at)?.map(Cell::Text).into(),
@@ -121,11 +124,11 @@ fn cells(row: &postgres::Row) -> std::result::Result<Row, postgres::Error> {
 }
 
 impl Postgres {
-    pub(super) fn connect(target: &Target) -> Result<Self> {
-        let mut client = target.connect()?;
-        client.batch_execute("begin; set local search_path = pg_catalog")?;
-        let facts = client.query_typed_one(FACTS, &[(&target.application_name(), Type::TEXT)])?;
-        client.batch_execute("commit")?;
+    pub(super) fn connect(target: &Target, access: Access) -> Result<Self> {
+        let mut session = target.connect()?;
+        session.begin("", "")?;
+        let facts = session.row(FACTS, &[(&target.application_name(), Type::TEXT)])?;
+        session.run("commit")?;
         if facts.get::<_, &str>(0) != "UTF8" {
             return Err(Error::Location(
                 "its encoding is not UTF-8: make one with createdb -E UTF8 -T template0".to_owned(),
@@ -134,7 +137,13 @@ impl Postgres {
         if facts.get::<_, i64>(1).unsigned_abs() / 10_000 < OLDEST_SERVER {
             return Err(Error::Location(format!("the server is older than PostgreSQL {OLDEST_SERVER}")));
         }
-        Ok(Self { client, is_standby: facts.get(2), is_direct: facts.get(3), has_lock: false })
+        let is_direct = facts.get(3);
+        if is_direct {
+            session.own_backend();
+        }
+        lock::free(&mut session)?;
+        session.is_reader = access == Access::Read;
+        Ok(Self { session, is_standby: facts.get(2), is_direct, has_lock: false })
     }
 
     /// Gives the `head` of an older copy what a new one has.
@@ -145,13 +154,16 @@ impl Postgres {
         if self.in_catalogue(lacking)? > 0 {
             // New readers queue behind this statement, so it soon gives up. The commit then rolls back. If a
             // publication needs the change, the next write fails, and the follower comes here again.
-            let _ = self.run(&format!("set local lock_timeout = '200ms'; {IDENTIFY_HEAD}"));
+            let identified = self.run(&format!("set local lock_timeout = '200ms'; {IDENTIFY_HEAD}"));
+            if matches!(identified, Err(Error::Silent(_))) {
+                return identified;
+            }
         }
         self.run("commit")
     }
 
     fn execute(&mut self, statement: &str, values: &[Value<'_>]) -> Result<u64> {
-        Ok(self.client.execute_typed(statement, &borrowed(values))?)
+        Ok(self.session.call(async |client| client.execute_typed(statement, &borrowed(values)).await)?)
     }
 
     /// Runs one `statement` for all `rows`. It gets the expression for them.
@@ -213,7 +225,7 @@ impl Database for Postgres {
 
     fn try_lock(&mut self) -> Result<bool> {
         // A pooler would pass the lock on to other clients, and a standby's keeps no writer away.
-        let lock = lock::take(&mut self.client, self.is_direct && !self.is_standby)?;
+        let lock = lock::take(&mut self.session, self.is_direct && !self.is_standby)?;
         self.has_lock = lock == Lock::Held;
         if lock == Lock::Busy { Ok(false) } else { self.identify_head().map(|()| true) }
     }
@@ -230,16 +242,15 @@ impl Database for Postgres {
             Access::Read => "repeatable read, read write",
         };
         let planner = PLANNER.map(|name| format!("set local {name} = off;")).concat();
-        self.run(&format!(
-            "begin isolation level {mode}; set local search_path = quorate; set local row_security = off; {planner}"
-        ))
+        let settings = format!("set local search_path = quorate; set local row_security = off; {planner}");
+        Ok(self.session.begin(&format!("isolation level {mode}"), &settings)?)
     }
 
     fn create(&mut self) -> Result {
         // With `if not exists`, even the schema's owner would need the right to make schemas.
         let has_schema = self.in_catalogue("count(*) from pg_namespace where nspname = 'quorate'")? > 0;
         let schema = if has_schema { "" } else { "create schema quorate;" };
-        let made = self.client.batch_execute(&format!("{schema} {} {IDENTIFY_HEAD}", definitions(&DIALECT)));
+        let made = self.session.run(&format!("{schema} {} {IDENTIFY_HEAD}", definitions(&DIALECT)));
         // Without the lock, another writer can make the copy at the same time.
         let taken = [SqlState::UNIQUE_VIOLATION, SqlState::DUPLICATE_SCHEMA, SqlState::DUPLICATE_TABLE];
         made.map_err(|error| {
@@ -256,7 +267,7 @@ impl Database for Postgres {
     }
 
     fn run(&mut self, statements: &str) -> Result {
-        Ok(self.client.batch_execute(statements)?)
+        Ok(self.session.run(statements)?)
     }
 
     fn change(&mut self, statement: &str, values: &[Cell]) -> Result<u64> {
@@ -265,9 +276,11 @@ impl Database for Postgres {
 
     fn select(&mut self, query: &str, values: &[Cell], each: &mut dyn FnMut(Row) -> bool) -> Result {
         let values: Vec<Value<'_>> = values.iter().map(value).collect();
-        let mut rows = self.client.query_typed_raw(query, borrowed(&values))?;
-        while rows.next()?.as_ref().map(cells).transpose()?.is_some_and(&mut *each) {}
-        Ok(())
+        Ok(self.session.call(async |client| {
+            let mut rows = pin!(client.query_typed_raw(query, borrowed(&values)).await?);
+            while rows.try_next().await?.as_ref().map(cells).transpose()?.is_some_and(&mut *each) {}
+            Ok(())
+        })?)
     }
 
     fn insert(&mut self, table: &Table, rows: &[Row]) -> Result {
@@ -296,6 +309,6 @@ impl Database for Postgres {
         if let Some(state) = state {
             self.run(&format!("create temp view state as {state}"))?;
         }
-        ask::run(&mut self.client, query, page)
+        ask::run(&self.session, query, page)
     }
 }

@@ -13,7 +13,7 @@ use crate::failure::{Failure, Result};
 use crate::runtime::online;
 use crate::schema::Schema;
 use clap::{Args, Subcommand};
-use failures::failure;
+use failures::{despite_silence, failure};
 use quorate_client::TrustRoot;
 use quorate_sql::{LedgerCopy, Location};
 use quorate_types::{LedgerId, Seq};
@@ -108,9 +108,9 @@ pub(super) fn run(context: &Context, command: Sql) -> Result {
         Sql::Receipt { place: (height, pos), db } => {
             let trust = trust(context)?;
             let location = db.location(trust.ledger())?;
-            let receipt = LedgerCopy::reader(&location, trust.ledger())
-                .and_then(|copy| copy.receipt(&trust, Seq::new(height), pos))
-                .map_err(|error| failure(&location, error))?;
+            let read =
+                || LedgerCopy::reader(&location, trust.ledger())?.receipt(&trust, Seq::new(height), pos);
+            let receipt = despite_silence(context.output, read).map_err(|error| failure(&location, error))?;
             context
                 .output
                 .bytes_of(&Value::Null, (receipt.to_json().trim_end().to_owned() + "\n").as_bytes());

@@ -1,12 +1,13 @@
 //! Runs a user's query on PostgreSQL.
 
+use super::session::{Fault, Session};
 use crate::cell::Cell;
 use crate::db::{PAGE_BYTES, PAGE_ROWS};
 use crate::error::{Error, Result};
 use crate::query::{Page, StatesRead};
-use postgres::error::SqlState;
-use postgres::types::Type;
-use postgres::{Client, Column, SimpleQueryMessage};
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::Type;
+use tokio_postgres::{Column, SimpleQueryMessage};
 
 /// A transaction that only reads still lets a superuser write files, as with `lo_export`. A plain change
 /// of the role would not help, since a query can change it back. Inside this function it cannot.
@@ -21,27 +22,27 @@ const STATES_READ: &str = "
     where pid = pg_catalog.pg_backend_pid() and mode = 'AccessShareLock'
     and relation in (pg_catalog.to_regclass('pg_temp.state'), pg_catalog.to_regclass('quorate.state'))";
 
-pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_>)) -> Result {
+pub(super) fn run(session: &Session, query: &str, page: &mut dyn FnMut(Page<'_>)) -> Result {
     let privileged = "select rolsuper from pg_roles where rolname = session_user";
-    let is_superuser: bool = client.query_one(privileged, &[])?.get(0);
+    let is_superuser: bool = session.row(privileged, &[])?.get(0);
     if is_superuser {
-        client.batch_execute(AS_READER)?;
+        session.run(AS_READER)?;
     }
-    client.batch_execute(
+    session.run(
         "set transaction read only; set local timezone = 'UTC';
          set local datestyle = 'ISO'; set local bytea_output = 'hex'",
     )?;
     // Only one statement can be prepared. One without columns, such as COPY or DO, is no query.
-    let statement = client.prepare(query).map_err(refused)?;
+    let statement = session.call(async |client| client.prepare(query).await).map_err(refused)?;
     let columns = statement.columns();
     if columns.is_empty() {
         return Err(Error::NotAQuery);
     }
     let names: Vec<String> = columns.iter().map(|column| column.name().to_owned()).collect();
-    let is_past = truths(client, "select pg_catalog.to_regclass('pg_temp.state') is not null")? == [true];
+    let is_past = truths(session, "select pg_catalog.to_regclass('pg_temp.state') is not null")? == [true];
     // The simple protocol has the server print every type.
-    let mut fetch = |client: &mut Client, statement: &str| {
-        let messages = client.simple_query(statement).map_err(refused)?;
+    let mut fetch = |statement: &str| {
+        let messages = session.call(async |client| client.simple_query(statement).await).map_err(refused)?;
         let cells = |message: &SimpleQueryMessage| match message {
             SimpleQueryMessage::Row(row) => Some(
                 columns.iter().enumerate().map(|(at, column)| cell(column.type_(), row.get(at))).collect(),
@@ -50,18 +51,20 @@ pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_
         };
         let rows: Vec<Vec<Cell>> = messages.iter().filter_map(cells).collect();
         // A function takes its locks only when it runs, so ask before each page.
-        let warning = if is_past { states_read(client)?.judge()? } else { None };
+        let warning = if is_past { states_read(session)?.judge()? } else { None };
         page(Page { columns: &names, rows: &rows, warnings: warning.as_slice() });
         Ok::<_, Error>((rows.len(), rows.iter().map(|row| Cell::size_of(row)).sum::<usize>()))
     };
     if is_superuser {
         let typed: Vec<String> = columns.iter().enumerate().map(definition).collect();
         let rows = format!("select * from pg_temp.as_reader($1) as answer({})", typed.join(", "));
-        client.execute(&format!("declare answer no scroll cursor for {rows}"), &[&query]).map_err(refused)?;
+        let declare = format!("declare answer no scroll cursor for {rows}");
+        session.call(async |client| client.execute(&declare, &[&query]).await).map_err(refused)?;
     } else if names == ["QUERY PLAN"] {
-        return fetch(client, query).map(drop);
+        return fetch(query).map(drop);
     } else {
-        let declared = client.execute(&format!("declare answer no scroll cursor for {query}"), &[]);
+        let declare = format!("declare answer no scroll cursor for {query}");
+        let declared = session.call(async |client| client.execute(&declare, &[]).await);
         // The statement was well-formed by itself.
         declared.map_err(|error| {
             if error.code() == Some(&SqlState::SYNTAX_ERROR) { Error::NotAQuery } else { refused(error) }
@@ -69,7 +72,7 @@ pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_
     }
     let mut wanted = PAGE_ROWS / 10;
     loop {
-        let (rows, bytes) = fetch(client, &format!("fetch {wanted} from answer"))?;
+        let (rows, bytes) = fetch(&format!("fetch {wanted} from answer"))?;
         if rows < wanted {
             return Ok(());
         }
@@ -77,18 +80,18 @@ pub(super) fn run(client: &mut Client, query: &str, page: &mut dyn FnMut(Page<'_
     }
 }
 
-fn states_read(client: &mut Client) -> Result<StatesRead> {
-    let locks = truths(client, STATES_READ)?;
+fn states_read(session: &Session) -> Result<StatesRead> {
+    let locks = truths(session, STATES_READ)?;
     Ok(StatesRead { past: locks.contains(&true), present: locks.contains(&false) })
 }
 
 /// The rows of a `query` whose one column is a truth value.
-fn truths(client: &mut Client, query: &str) -> Result<Vec<bool>> {
+fn truths(session: &Session, query: &str) -> Result<Vec<bool>> {
     let truth = |message: &SimpleQueryMessage| match message {
         SimpleQueryMessage::Row(row) => Some(row.get(0) == Some("t")),
         _ => None,
     };
-    Ok(client.simple_query(query)?.iter().filter_map(truth).collect())
+    Ok(session.call(async |client| client.simple_query(query).await)?.iter().filter_map(truth).collect())
 }
 
 fn definition((at, column): (usize, &Column)) -> String {
@@ -108,7 +111,8 @@ fn cell(kind: &Type, text: Option<&str>) -> Cell {
     }
 }
 
-fn refused(error: postgres::Error) -> Error {
+fn refused(fault: Fault) -> Error {
+    let Fault::Server(error) = fault else { return fault.into() };
     let routine = error.as_db_error().and_then(|error| error.routine());
     let has_several = error.code() == Some(&SqlState::SYNTAX_ERROR) && routine == Some("exec_parse_message");
     if has_several || error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION) {

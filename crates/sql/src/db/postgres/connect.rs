@@ -1,18 +1,18 @@
 //! Tries the servers of a connection in the order of `psql`.
 
+use super::session::{Door, Session};
 use super::settings::Settings;
 use super::tls::{self, Way};
+use super::trouble::Troubles;
+use crate::db::PATIENCE;
 use crate::error::{Error, Result};
-use postgres::config::{ChannelBinding, SslMode, SslNegotiation};
-use postgres::{Client, Config, NoTls};
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, ToSocketAddrs};
-use std::sync::mpsc;
 use std::time::Duration;
+use tokio_postgres::config::{ChannelBinding, SslMode, SslNegotiation};
+use tokio_postgres::{Client, Config};
 
-/// How long a silent server may keep a follower waiting.
-const PATIENCE: Duration = Duration::from_secs(30);
 /// The folder of the socket, if no host is named.
 const SOCKETS: &str = "/var/run/postgresql";
 
@@ -24,6 +24,7 @@ pub(crate) struct Target {
     servers: Vec<Server>,
     /// What all servers share.
     config: Config,
+    troubles: Troubles,
 }
 
 #[derive(Clone)]
@@ -129,12 +130,12 @@ fn shared_config(settings: &Settings) -> Result<Config> {
 }
 
 /// Fails unless the session is of the kind that `target_session_attrs` names.
-fn check_kind(client: &mut Client, wanted: &str) -> Result {
+async fn check_kind(client: &Client, wanted: &str) -> Result {
     if wanted == "any" {
         return Ok(());
     }
     let facts = "select pg_catalog.pg_is_in_recovery(), pg_catalog.current_setting('transaction_read_only')";
-    let facts = client.query_typed_one(facts, &[])?;
+    let facts = client.query_typed_one(facts, &[]).await?;
     let role = if facts.get::<_, bool>(0) { "standby" } else { "primary" };
     let access = if facts.get::<_, &str>(1) == "on" { "read-only" } else { "read-write" };
     if wanted == role || wanted == access {
@@ -151,25 +152,29 @@ impl Target {
     }
 
     fn of(settings: Settings) -> Result<Self> {
-        Ok(Self { servers: servers(&settings)?, config: shared_config(&settings)?, settings })
+        let (servers, config) = (servers(&settings)?, shared_config(&settings)?);
+        Ok(Self { servers, config, settings, troubles: Troubles::default() })
     }
 
     pub(super) fn application_name(&self) -> &str {
         self.config.get_application_name().unwrap_or_default()
     }
 
-    pub(super) fn connect(&self) -> Result<Client> {
+    pub(super) fn connect(&self) -> Result<Session> {
+        let (mut servers, avoided) =
+            (self.ordered(Vec::from_iter(&self.servers)), self.troubles.take_avoided());
+        servers.sort_by_key(|server| Some(server.to_string()) == avoided);
         match self.settings.text("target_session_attrs").as_deref().unwrap_or("any") {
-            "prefer-standby" => self.first("standby").or_else(|_| self.first("any")),
-            wanted => self.first(wanted),
+            "prefer-standby" => self.first(&servers, "standby").or_else(|_| self.first(&servers, "any")),
+            wanted => self.first(&servers, wanted),
         }
     }
 
     /// Unlike `psql`, we go on after a server that refuses us. The last failure decides the kind of the error.
-    fn first(&self, wanted: &str) -> Result<Client> {
+    fn first(&self, servers: &[&Server], wanted: &str) -> Result<Session> {
         let mut reasons = Vec::new();
         let mut kind: fn(String) -> Error = Error::Away;
-        for server in self.ordered(Vec::from_iter(&self.servers)) {
+        for server in servers {
             let addresses = server.addresses().unwrap_or_else(|error| {
                 reasons.push(format!("{server}: {error}"));
                 kind = Error::Away;
@@ -177,7 +182,7 @@ impl Target {
             });
             for address in self.ordered(addresses) {
                 let error = match self.log_in(server, address, wanted) {
-                    Ok(client) => return Ok(client),
+                    Ok(session) => return Ok(session),
                     Err(error) => error,
                 };
                 reasons.push(format!("{server}: {error}"));
@@ -200,7 +205,7 @@ impl Target {
         items
     }
 
-    fn log_in(&self, server: &Server, address: Option<IpAddr>, wanted: &str) -> Result<Client> {
+    fn log_in(&self, server: &Server, address: Option<IpAddr>, wanted: &str) -> Result<Session> {
         let mut config = self.config.clone();
         config.host(&server.host).port(server.port);
         if let Some(address) = address {
@@ -213,7 +218,7 @@ impl Target {
         }
         let mut reasons = Vec::new();
         for &way in server.ways {
-            match self.open(config.clone(), way, wanted) {
+            match self.open(server, config.clone(), way, wanted) {
                 Err(Error::Database(why) | Error::Refused(why)) => reasons.push(format!("{way}: {why}")),
                 done => return done,
             }
@@ -222,22 +227,14 @@ impl Target {
         Err(Error::Refused(reasons.join("; ")))
     }
 
-    fn open(&self, mut config: Config, way: Way, wanted: &str) -> Result<Client> {
+    fn open(&self, server: &Server, mut config: Config, way: Way, wanted: &str) -> Result<Session> {
         let tls = (way != Way::Plain).then(|| tls::connector(&self.settings, way)).transpose();
         // An unusable file is bad input, but a way that proves nothing may have another one after it.
         let unusable = if way == Way::Unverified { Error::Refused } else { Error::Location };
-        let (tls, wanted) = (tls.map_err(unusable)?, wanted.to_owned());
+        let tls = tls.map_err(unusable)?;
         config.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
-        let limit = config.get_connect_timeout().copied().unwrap_or(PATIENCE);
-        // The library's limit covers only the socket, which even a stopped server accepts.
-        let (sender, connected) = mpsc::channel::<Result<Client>>();
-        std::thread::spawn(move || {
-            let client = tls.map_or_else(|| config.connect(NoTls), |tls| config.connect(tls));
-            let checked = |mut client: Client| check_kind(&mut client, &wanted).map(|()| client);
-            let _ = sender.send(client.map_err(Error::from).and_then(checked));
-        });
-        let silent = |_| Error::Away(format!("the server has not answered within {} s", limit.as_secs()));
-        connected.recv_timeout(limit).map_err(silent)?
+        let door = Door { server: server.to_string(), config, tls };
+        Session::open(door, self.troubles.clone(), async |client| check_kind(client, wanted).await)
     }
 }
 

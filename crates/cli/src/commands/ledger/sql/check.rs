@@ -1,6 +1,6 @@
 //! `quorate sql check`: proves a copy, and compares it with the ledger if gateways answer.
 
-use super::failures::failure;
+use super::failures::{despite_silence, failure};
 use super::{Db, trust};
 use crate::context::Context;
 use crate::escape::quoted;
@@ -59,17 +59,17 @@ pub(crate) const SQL_CHECK: Document<Checked> = Document::new("sql.check");
 pub(super) fn run(context: &Context, asked: &Check) -> Result {
     let trust = trust(context)?;
     let (location, mut steps) = (asked.db.location(trust.ledger())?, Steps::new(context.output));
-    let report = LedgerCopy::reader(&location, trust.ledger())
-        .and_then(|copy| {
-            copy.check(&trust, asked.replay, &mut |things, done, all| steps.at("checking", things, done, all))
-        })
-        .map_err(|error| match error {
-            // A changed id must not pass for a mere mistake of the user.
-            Error::OtherLedger(_) | Error::Layout(_) => {
-                failure(&location, error).exiting(ErrorCode::LedgerInvalid.exit())
-            }
-            other => failure(&location, other),
-        })?;
+    let check = || {
+        let copy = LedgerCopy::reader(&location, trust.ledger())?;
+        copy.check(&trust, asked.replay, &mut |things, done, all| steps.at("checking", things, done, all))
+    };
+    let report = despite_silence(context.output, check).map_err(|error| match error {
+        // A changed id must not pass for a mere mistake of the user.
+        Error::OtherLedger(_) | Error::Layout(_) => {
+            failure(&location, error).exiting(ErrorCode::LedgerInvalid.exit())
+        }
+        other => failure(&location, other),
+    })?;
     drop(steps);
     let (compared, blocks_behind) = if asked.offline {
         (Err("--offline".to_owned()), None)
@@ -107,6 +107,12 @@ async fn compare(context: &Context, header: &Header) -> Result<(Result<(), Strin
     let theirs = match header.height {
         Seq::ZERO => Ok(header.clone()),
         height => client.block(height.get()).await.map(|block| block.header),
+    };
+    let theirs = match theirs {
+        Err(error) if error.is_on_its_way() => {
+            return Err(Failure::from(error).fix("or check the copy without the gateways: --offline"));
+        }
+        theirs => theirs,
     };
     if theirs.as_ref().is_ok_and(|theirs| theirs != header) {
         return Err(Failure::new(ErrorCode::LedgerInvalid)

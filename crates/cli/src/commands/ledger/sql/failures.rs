@@ -1,6 +1,7 @@
 //! Says why a copy cannot be used, and what to do about it.
 
 use crate::failure::Failure;
+use crate::output::Output;
 use crate::watch::is_replaced;
 use quorate_client::{Client, ClientError};
 use quorate_ledger::LedgerError;
@@ -9,6 +10,9 @@ use quorate_types::ErrorCode;
 
 const NEW_COPY: &str = "begin a new copy with another --db";
 const SEE_RANGE: &str = "see what it has: quorate sql query 'select base, height from head'";
+
+/// How many sessions a command that ends by itself tries, if they go silent.
+const SESSIONS: usize = 3;
 
 /// Why a follower has stopped.
 pub(super) enum Stop {
@@ -42,7 +46,7 @@ impl Stop {
             Self::Copy(error) => return failure(location, error),
             Self::Ledger(error) => error,
         };
-        if is_replaced(client).await {
+        if matches!(error, ClientError::OtherLedger { .. }) || is_replaced(client).await {
             Failure::new(ErrorCode::WrongLedger)
                 .what("the gateways now serve another ledger")
                 .why("the ledger was reopened or replaced, and a copy holds one ledger")
@@ -64,6 +68,36 @@ impl Stop {
     }
 }
 
+/// Counts the sessions that a command has left because they were silent.
+#[derive(Default)]
+pub(super) struct Silences(usize);
+
+impl Silences {
+    /// Whether the command should connect again after `error`. If so, tells the user.
+    pub(super) fn allow(&mut self, output: Output, error: &Error) -> bool {
+        self.0 += usize::from(matches!(error, Error::Silent(_)));
+        let goes_on = matches!(error, Error::Silent(_)) && self.0 < SESSIONS;
+        if goes_on {
+            output.note(format!("the database: {error}; trying again"));
+        }
+        goes_on
+    }
+}
+
+/// Runs `read`, which connects, again if its session goes silent.
+pub(super) fn despite_silence<T>(
+    output: Output,
+    mut read: impl FnMut() -> Result<T, Error>,
+) -> Result<T, Error> {
+    let mut silences = Silences::default();
+    loop {
+        match read() {
+            Err(error) if silences.allow(output, &error) => {}
+            done => return done,
+        }
+    }
+}
+
 pub(super) fn may_pass(error: &ClientError) -> bool {
     !error.is_pruned()
         && matches!(
@@ -76,7 +110,7 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
     const UPGRADE: &str = "run the program that the replicas run";
     let (code, what, fix) = match &error {
         Error::Location(_) => (ErrorCode::BadInput, format!("{location} cannot be used"), "correct that, or name another --db".to_owned()),
-        Error::Away(_) | Error::Overtaken => {
+        Error::Away(_) | Error::Silent(_) | Error::Overtaken => {
             (ErrorCode::Busy, format!("{location} is not available"), "check that the database runs, and try again".to_owned())
         }
         Error::Refused(_) => (

@@ -85,7 +85,7 @@ pub(super) fn run(context: &Context, asked: &Follow) -> Result {
     health.facts().obstacle = Some("the follower is starting".to_owned());
     let done = runtime.block_on(connect(context, asked, &health)).and_then(|(client, metrics)| {
         let (sender, currents) = mpsc::channel();
-        runtime.spawn(ask_for_heights(client.clone(), sender));
+        runtime.spawn(ask_for_heights(client.clone(), health.clone(), sender));
         let mut service = Service {
             source: Source { runtime: &runtime, client: &client, output: context.output },
             location: asked.db.location(client.trust().ledger())?,
@@ -125,10 +125,13 @@ async fn connect(context: &Context, asked: &Follow, health: &Health) -> Result<(
     Ok((context.client(None).await?, served))
 }
 
-async fn ask_for_heights(client: Client, currents: mpsc::Sender<(Seq, u64)>) {
+/// This goes on while the follower waits for its database, so the metrics show how far it falls behind.
+async fn ask_for_heights(client: Client, health: Health, currents: mpsc::Sender<(Seq, u64)>) {
     loop {
         let asked_ms = wall_ms();
         if let Ok(height) = client.current_height().await {
+            let mut facts = health.facts();
+            facts.ledger_height = facts.ledger_height.max(height);
             let _ = currents.send((Seq::new(height), asked_ms));
         }
         tokio::time::sleep(CONFIRM_INTERVAL).await;
@@ -188,10 +191,17 @@ impl Service<'_> {
         }
     }
 
+    /// Notes how far the copy is, whoever has written it.
+    fn look_at(&self, copy: &mut LedgerCopy) -> Result<(), Error> {
+        let height = copy.head()?.map_or(0, |head| head.height.get());
+        self.health.facts().height = height;
+        Ok(())
+    }
+
     fn attempt(&mut self) -> Result<(), Stop> {
         let mut copy = LedgerCopy::writer(&self.location, self.source.client.trust().ledger())?;
         self.has_connected = true;
-        copy.head()?;
+        self.look_at(&mut copy)?;
         while !copy.try_lock(self.confirmed_ms, wall_ms())? {
             self.hindered("another follower writes to the copy; this one takes over when it ends".to_owned());
             self.currents.try_iter().for_each(drop);
@@ -199,6 +209,7 @@ impl Service<'_> {
                 return Ok(());
             }
             rest(FIRST_PAUSE);
+            self.look_at(&mut copy)?;
         }
         copy.try_write()?;
         let follower = self.source.follower(copy, self.from_checkpoint)?;
@@ -261,7 +272,6 @@ impl Service<'_> {
             let mut facts = self.health.facts();
             (facts.height, facts.history_rows) = (follower.committed().get(), follower.history_rows());
             facts.active_ms = wall_ms();
-            facts.ledger_height = facts.ledger_height.max(wanted.get());
         }
         Ok(follower.commit(&client.trust())?)
     }

@@ -13,7 +13,7 @@ use quorate_system::wall_ms;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A follower is ready while its copy has all that the ledger had this long ago.
-const FRESH_MS: u64 = 30_000;
+const FRESH_MS: u64 = quorate_sql::PATIENCE.as_secs() * 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Facts {

@@ -1,6 +1,6 @@
 //! `quorate sql query`: brings the copy up to date, and prints its answer.
 
-use super::failures::{Stop, failure};
+use super::failures::{Silences, Stop, despite_silence, failure};
 use super::moment;
 use super::start::Source;
 use super::{Db, parsed};
@@ -13,7 +13,7 @@ use crate::runtime;
 use crate::schema::{ListDocument, Time};
 use clap::Args;
 use quorate_api::json::Bytes;
-use quorate_sql::{At, Cell, Error, Head, LedgerCopy, Location};
+use quorate_sql::{At, Cell, Error, Head, LedgerCopy, Location, Page};
 use quorate_types::{ErrorCode, LedgerId, Seq};
 use serde::Serialize;
 use std::cell::OnceCell;
@@ -89,8 +89,7 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
     let warn = |text: &str| output.loud().note(format!("warning: {text}"));
     let mut looks_for_rounding = location.is_file();
     let (names, headings, mut list) = (OnceCell::new(), OnceCell::new(), None);
-    let copy = LedgerCopy::reader(&location, ledger).map_err(|error| failure(&location, error))?;
-    let answered = copy.query(&sql, asked.at, &mut |head, shown, page| {
+    let mut print = |head: &Head, shown: Seq, page: Page<'_>| {
         let names: &Vec<String> = names.get_or_init(|| distinct(page.columns));
         let list = list.get_or_insert_with(|| {
             if asked.offline {
@@ -128,6 +127,13 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
         }
         let document = |row: &Vec<Cell>| Row(names.iter().cloned().zip(row.iter().map(in_json)).collect());
         list.page(page.rows, document, |row| row.iter().map(in_text).collect());
+    };
+    let answered = despite_silence(output, || {
+        match LedgerCopy::reader(&location, ledger)?.query(&sql, asked.at, &mut print) {
+            // Another session would print the first rows again.
+            Err(Error::Silent(why)) if names.get().is_some() => Err(Error::Away(why)),
+            done => done,
+        }
     });
     answered.map_err(|error| failure(&location, error))?;
     list.into_iter().for_each(|list| list.end(&()));
@@ -164,6 +170,7 @@ fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
         ErrorCode::Unreachable
         | ErrorCode::NoQuorum
         | ErrorCode::Busy
+        | ErrorCode::NotReady
         | ErrorCode::NoEndpoint
         | ErrorCode::MayNotRead => failure.with_default_fix().fix("or ask the copy as it is: --offline"),
         _ => failure,
@@ -175,10 +182,11 @@ fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
         let patience =
             if context.global.has_timeout_option { context.global.timeout } else { FOLLOWER_PATIENCE };
         let source = Source { runtime: &runtime, client: &client, output: context.output };
-        let mut races = 1;
+        let (mut races, mut silences) = (1, Silences::default());
         let reached = loop {
             match reach(&source, &location, patience) {
                 Err(Stop::Copy(Error::Overtaken)) if races < RACES => races += 1,
+                Err(Stop::Copy(error)) if silences.allow(context.output, &error) => {}
                 done => break done,
             }
         };

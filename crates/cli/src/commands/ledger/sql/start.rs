@@ -34,6 +34,7 @@ impl Source<'_> {
                 steps.at("proving", "leaves", done, all)
             })?);
         }
+        // A copy never gets what it has skipped. A block that is on its way is an error here, which a follower outlasts.
         let has_all_blocks = !skips_history
             && match self.runtime.block_on(self.client.block(1)) {
                 Err(error) if error.is_pruned() => false,
