@@ -1,7 +1,7 @@
 //! Tells a gateway that does not answer from one that turns the client away. Only the first may be
 //! down.
 
-use quorate_client::{LinkFault, NO_ADDRESS};
+use quorate_client::{LinkFault, NO_ADDRESS, NO_ANSWER};
 
 /// Whether the name of no gateway in `why` could be looked up. That says nothing about the nodes.
 pub(crate) fn lacks_addresses(why: &str) -> bool {
@@ -18,6 +18,11 @@ pub(crate) fn was_closed(why: &str) -> bool {
 /// many clients.
 pub(crate) fn is_silence(why: &str) -> bool {
     LinkFault::all_in(why).all(|fault| matches!(fault, Some(LinkFault::Silent | LinkFault::Closed)))
+}
+
+/// Whether `why` says that a call got no answer on an open connection.
+pub(super) fn has_stalled(why: &str) -> bool {
+    why.split("; ").any(|one| one.split_once(": ").is_some_and(|(_, error)| error == NO_ANSWER))
 }
 
 #[cfg(test)]

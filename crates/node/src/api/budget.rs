@@ -6,15 +6,18 @@
 //! parts of them in the connection's buffers. While there is room, a client may pause for as long as
 //! it likes.
 
+mod line;
+
 use crate::pipeline::channel::lock;
 use crate::pipeline::verify::ClientLane;
 use bytes::Bytes;
+use line::Line;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Mutex as Line, Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex as Queue, Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
 /// The budget is divided by the size of the answers, so that small ones never wait behind large
@@ -44,7 +47,7 @@ pub(crate) struct Budget([Share; SHARES.len()]);
 struct Share {
     bytes: usize,
     free: Arc<Semaphore>,
-    line: Line<()>,
+    line: Arc<Line>,
     /// The call that each unread answer belongs to, and since when the answer exists.
     unread: Mutex<BTreeMap<u64, (Arc<Call>, Instant)>>,
     next_id: AtomicU64,
@@ -54,7 +57,7 @@ struct Share {
 pub(crate) struct Account {
     budget: Arc<Budget>,
     /// Only the first answer in these lines joins the line of the share. So connections take turns.
-    lines: [Line<()>; SHARES.len()],
+    lines: [Queue<()>; SHARES.len()],
     reads: Arc<Semaphore>,
     close: Notify,
     lane: OnceLock<ClientLane>,
@@ -96,7 +99,7 @@ impl Default for Budget {
         Self(SHARES.map(|(_, bytes)| Share {
             bytes,
             free: Arc::new(Semaphore::new(bytes)),
-            line: Line::default(),
+            line: Arc::default(),
             unread: Mutex::default(),
             next_id: AtomicU64::new(0),
         }))
@@ -239,7 +242,7 @@ impl Call {
         // The state can change before the answer is made again, so allow for some growth.
         let price = share.price((bytes + bytes / 16).min(SHARES[index].0));
         let _first_of_connection = self.account.lines[index].lock().await;
-        let _first_of_all = share.line.lock().await;
+        let _first_of_all = share.line.turn().await;
         let mut free = pin!(share.free.clone().acquire_many_owned(price));
         let bytes = loop {
             match timeout(CHECK_INTERVAL, &mut free).await {

@@ -66,7 +66,44 @@ async fn a_slow_stream_waits_for_its_own_client_outside_the_line() {
     let previous = slow.admit(answer(LARGE + 1), None).unwrap();
     let mut room = pin!(slow.room(LARGE));
     assert!(room.as_mut().now_or_never().is_none());
-    assert!(budget.0[2].line.try_lock().is_ok(), "only the first in the line closes connections");
+    assert!(
+        budget.0[2].line.turn().now_or_never().is_some(),
+        "only the first in the line closes connections"
+    );
     drop(previous);
     assert!(slow.admit(answer(LARGE), Some(room.await)).is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_crowd_of_clients_that_do_not_read_delays_a_newcomer_for_long() {
+    const PAGE: usize = 3 << 20;
+    let budget = Arc::<Budget>::default();
+    let stall = |call: Arc<Call>| async move {
+        let room = call.room(PAGE).await;
+        let _unread = call.count(2, PAGE, Some(room)).unwrap();
+        call.has_read(PAGE / 2);
+        call.account.must_close().await;
+    };
+    let crowd = Vec::from_iter((0..500).map(|_| tokio::spawn(stall(call(&budget)))));
+    tokio::task::yield_now().await;
+    for _ in 0..3 {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let newcomer = call(&budget);
+        assert!(timeout(PATIENCE + 2 * CHECK_INTERVAL, newcomer.room(PAGE)).await.is_ok());
+    }
+    assert!(crowd[13].is_finished() && !crowd[250].is_finished(), "the oldest have turns too");
+}
+
+#[tokio::test]
+async fn a_turn_passes_over_those_who_have_left_the_line() {
+    let line = Arc::<Line>::default();
+    let first = line.turn().await;
+    let mut waiting = Vec::from_iter((0..4).map(|_| Box::pin(line.turn())));
+    waiting.iter_mut().for_each(|turn| assert!(turn.as_mut().now_or_never().is_none()));
+    waiting.pop();
+    drop(first);
+    let staying = waiting.remove(1);
+    drop(waiting);
+    assert!(staying.now_or_never().is_some());
+    assert!(line.turn().now_or_never().is_some());
 }
