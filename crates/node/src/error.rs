@@ -73,6 +73,27 @@ impl NodeError {
         }
     }
 
+    /// The cause and the fix, if this error is damage that the node cannot repair, but that has cost no votes.
+    /// The usual advice for a damaged store would destroy an intact vote log.
+    pub fn advice_that_keeps_votes(&self) -> Option<(&'static str, &'static str)> {
+        Some(match self {
+            Self::Recovery(RecoveryError::Handover(_)) => (
+                "no other node has supplied that handover; the vote log is not affected",
+                "start this node again while another member runs, or copy the file from a member or a backup",
+            ),
+            Self::Recovery(RecoveryError::State(_) | RecoveryError::Blocks(_)) => (
+                "this node has neither peers nor all the blocks to rebuild its state; the vote log is not affected",
+                "keep this directory, and make a new ledger from it and a backup: quorate reopen --help",
+            ),
+            Self::Recovery(RecoveryError::Differs(_)) => (
+                "this program, or this machine's memory, computes other results than the members have certified; \
+                 the vote log is not affected",
+                "run the program that the other members run, and test this machine's memory",
+            ),
+            _ => return None,
+        })
+    }
+
     /// The error code that `quorate explain` describes.
     pub fn code(&self) -> ErrorCode {
         match self {

@@ -24,6 +24,7 @@ use quorate_codec::Caps;
 use quorate_ledger::SharedState;
 use quorate_network::{Addresses, Network};
 use quorate_storage::directory::{is_sealed, store_at};
+use quorate_storage::recovery::RecoveryError;
 use quorate_types::{Seat, limits};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -97,6 +98,8 @@ pub async fn run_with(
 ) -> Result<(), NodeError> {
     let mut previous = Previous::default();
     let mut known_keys = None;
+    // A disk that spoils a handover again and again must not keep the node asking.
+    let mut fetched_for = None;
     let mut ready = Some(ready);
     let (mut next_repair, mut is_repair_left) = (Instant::now(), false);
     // A start may wait for the agent of the vote key, and cannot poll `stop` meanwhile.
@@ -130,6 +133,13 @@ pub async fn run_with(
             && error.is_damage()
         {
             tracing::warn!(event = "state_not_kept", %error, "the node loads the state from disk, since it cannot continue with the state in memory: {error}");
+            continue;
+        }
+        if let Err(NodeError::Recovery(RecoveryError::Handover(why))) = &started
+            && fetched_for.replace(why.clone()).as_ref() != Some(why)
+            && epochs::fetch_damaged(&config, keys).await?
+        {
+            tracing::warn!(event = "file_restored", "{why}: another node has supplied it");
             continue;
         }
         if let Err(NodeError::NotAMember { .. }) = &started {

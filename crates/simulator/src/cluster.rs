@@ -5,6 +5,7 @@ mod actions;
 mod crashes;
 mod epochs;
 mod faults;
+mod healing;
 mod instances;
 mod pair_checks;
 pub(crate) mod pipes;
@@ -325,7 +326,7 @@ impl Cluster {
         if let Some(lost) = node.lost.take() {
             self.checkers.lost_records(me, lost);
         }
-        if let Some(why) = node.set_aside.take() {
+        if let Some(why) = node.set_aside.take().filter(|_| !node.heals) {
             self.checkers.unreadable(member, &why);
         }
         if let Some(process) = &node.process {

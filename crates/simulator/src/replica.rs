@@ -7,14 +7,13 @@ use quorate_engine::{Host, HostConfig};
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Machine, Program, applications};
 use quorate_pbft::{Config, Outbox, Tuning};
-use quorate_storage::recovery::{LedgerSource, Opened, OpenedEpoch, OpenedLedger, open_epoch, recover};
+use quorate_storage::recovery::{LedgerSource, Opened, OpenedLedger, Resumed};
 use quorate_storage::{
     BlockStore, Handovers, SegmentedLog, SimulatedDisk, SimulatedDisks, StateStore, StateSupply, TransferFile,
 };
 use quorate_test_signer::{MemberSigner, TestSigner, TestVerifier};
 use quorate_types::{
-    Epoch, Genesis, LedgerId, Members, Monotonic, Now, PublicKey, Record, ReplicaId, Reservation, Seq,
-    StoreId, Wall,
+    Epoch, Genesis, LedgerId, Members, Monotonic, Now, PublicKey, ReplicaId, Reservation, Seq, StoreId, Wall,
 };
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -152,6 +151,8 @@ pub(crate) struct Node {
     /// Whether a fault has damaged the state store. The replica must repair the damage without help
     /// from an operator.
     pub(crate) state_was_damaged: bool,
+    /// Whether the replica treats damaged blocks as a node does: it goes on, and gets them back from its peers.
+    pub(crate) heals: bool,
     /// Why the replica could not use its stored blocks or state at its last start. `None` if both
     /// were usable, or if the simulator had damaged the state on purpose.
     pub(crate) set_aside: Option<String>,
@@ -187,6 +188,7 @@ impl Node {
             lost: None,
             crash_history: CrashHistory::default(),
             state_was_damaged: false,
+            heals: false,
             set_aside: None,
             transport: None,
             is_outside: false,
@@ -218,6 +220,7 @@ impl Node {
             lost: None,
             crash_history: CrashHistory::default(),
             state_was_damaged: self.state_was_damaged,
+            heals: self.heals,
             set_aside: None,
             lost_votes_in: self.lost_votes_in.clone(),
             transport: None,
@@ -240,17 +243,9 @@ impl Node {
     ) -> Result<Outbox, String> {
         self.incarnation += 1;
         self.is_outside = false;
-        let (mut log, records, OpenedLedger { mut blocks, state, machine, .. }) =
-            self.open_stores(genesis, ledger)?;
         let mut handovers = Handovers::new(self.disks.handovers.clone(), ledger);
-        let mut watched = WatchedLog { log: &mut log, expected_log: &mut self.expected_log };
-        let OpenedEpoch { members, records } =
-            open_epoch(&mut watched, &mut handovers, &TestVerifier, (&mut blocks, &machine), records)
-                .map_err(refused("epoch"))?;
-        let recovered =
-            recover(&members, genesis.parameters.window, &TestVerifier, records, &blocks, &machine)
-                .map_err(refused("recover"))?;
-        watched.mark_synced().map_err(refused("log"))?;
+        let (log, OpenedLedger { blocks, state, machine, .. }, Resumed { members, recovered }) =
+            self.open_stores(genesis, ledger, &mut handovers)?;
         let seated = self.keys.iter().find_map(|key| Some((members.by_vote_key(&key.public_key())?, key)));
         let seated = seated.filter(|(seat, _)| *seat == me || genesis.standby());
         self.is_outside = seated.is_none();
@@ -266,6 +261,9 @@ impl Node {
         let (transfer, kept) =
             TransferFile::open(self.disks.transfer.clone(), &caps, &members, &TestVerifier)
                 .map_err(refused("transfer"))?;
+        if let Some(parts) = &kept {
+            state.remove_set_aside(parts.header.height).map_err(refused("state"))?;
+        }
         host.resume_transfer(kept);
         host.run_on(store(me, self.stores_before));
         assert!(turn.actions.is_empty(), "a start returns only an outbox");
@@ -292,11 +290,16 @@ impl Node {
 
     /// Opens the log, the blocks and the state. Reports missing log records in `self.lost`. If the
     /// replica finds its blocks or its state unusable, stores the reason in `self.set_aside`.
-    fn open_stores(&mut self, genesis: &Genesis, ledger: LedgerId) -> Result<Stores, String> {
+    fn open_stores(
+        &mut self,
+        genesis: &Genesis,
+        ledger: LedgerId,
+        handovers: &mut Handovers<SimulatedDisk>,
+    ) -> Result<Stores, String> {
         let (mut log, mut found) =
             SegmentedLog::open_with(self.disks.log.clone(), ledger, SEGMENT_BYTES).map_err(refused("log"))?;
         self.lost = self.expected_log.found(&found.records).err();
-        let source = LedgerSource {
+        let mut source = LedgerSource {
             program: &program(),
             genesis,
             ledger,
@@ -305,19 +308,22 @@ impl Node {
             retention: Default::default(),
             state: Arc::new(self.disks.state.clone()),
             sizes: TreeSizes::TINY,
-            handovers: &Handovers::new(self.disks.handovers.clone(), ledger),
-            // A simulated replica does not execute the blocks that it has set aside.
-            is_alone: true,
+            handovers,
+            // A simulated replica does not execute the blocks that it has set aside, so it needs intact peers.
+            is_alone: !self.heals,
         };
         let mut watched = WatchedLog { log: &mut log, expected_log: &mut self.expected_log };
         let note = |why: &str, _| self.set_aside = (!self.state_was_damaged).then(|| why.to_owned());
-        let mut opened = source.open((&mut watched, &mut found.records), note).map_err(refused("ledger"))?;
+        let (mut opened, resumed) = source
+            .start((&mut watched, &mut found.records), &TestVerifier, note)
+            .map_err(refused("ledger"))?;
+        watched.mark_synced().map_err(refused("log"))?;
         log.use_quick_checksums();
         opened.blocks.use_quick_checksums();
         if let Opened::Damaged(why) = &opened.opened {
             self.set_aside = Some(why.clone());
         }
-        Ok((log, found.records, opened))
+        Ok((log, opened, resumed))
     }
 
     /// `me` is the machine, which has `seat` among `members`.
@@ -345,8 +351,8 @@ pub(crate) fn program() -> Program {
     Program { verifier: Arc::new(TestVerifier), ..applications().into() }
 }
 
-/// The log, the records in it, and the ledger.
-type Stores = (SegmentedLog<SimulatedDisk>, Vec<Record>, OpenedLedger<SimulatedDisk>);
+/// The log, the ledger, and what the protocol resumes with.
+type Stores = (SegmentedLog<SimulatedDisk>, OpenedLedger<SimulatedDisk>, Resumed);
 
 /// Prefixes an error with the name of the startup step that failed.
 fn refused<E: std::fmt::Display>(step: &str) -> impl Fn(E) -> String {

@@ -1,6 +1,7 @@
 //! Tests whole clusters in the simulator.
 
 mod attack;
+mod damage;
 mod greedy;
 mod known_failures;
 mod liveness;

@@ -1,6 +1,7 @@
 //! The block store: executed blocks with their results and certificates. A replica syncs the store
 //! once per checkpoint (D1, K1).
 
+mod absence;
 mod ages;
 mod aside;
 pub mod audit;
@@ -26,7 +27,9 @@ mod salvage;
 mod sealing;
 mod search;
 pub(crate) mod small_file;
+mod supplied;
 mod survey;
+mod unwanted;
 
 use crate::disk::Disk;
 use crate::frame::{Checksum, FrameBinding, OVERHEAD, Position};
@@ -40,6 +43,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Mutex;
 
+pub use absence::{Absence, Unwanted, read_given_up, write_given_up};
 pub use ages::{Growth, Retention};
 pub use aside::set_aside;
 pub(crate) use aside::{is_being_set_aside, sets_among};
@@ -53,11 +57,14 @@ pub use extending::{Extended, extend};
 pub use flaws::check;
 pub use kept::KeptBlocks;
 pub use mending::{Mended, mend};
+pub(crate) use old::unless_damaged;
 pub use old::{Keeper, OldBlock, Wanted};
 pub use places::remove_places;
-pub(crate) use places::{lacks_places, remove_places_from};
+pub(crate) use places::{lacks_places, last_sealed_proof, remove_places_from};
 pub(crate) use salvage::{Known, salvage};
+pub use supplied::{Offer, Supplied, SupplyError, last_lacking};
 pub(crate) use survey::Survey;
+pub use unwanted::last_height;
 
 /// When a block file has reached this size, the store begins a new one.
 pub(crate) const FILE_BYTES: usize = 64 * 1024 * 1024;
@@ -577,7 +584,7 @@ impl<D: Disk> BlockStore<D> {
             Entry::Certificate(certificate) if certificate.height == height => Ok(Some(certificate)),
             _ => Err(small_file::damaged(&name_of(place.file()))),
         });
-        self.noting(place.file(), read)
+        self.noting(self.file_to_mend(height, place), read)
     }
 }
 

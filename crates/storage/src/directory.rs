@@ -337,7 +337,10 @@ impl DataDirectory {
             )
         };
         let store = meta.store.parse().map_err(damaged)?;
-        Self::check_folders(path)?;
+        Self::check_log_folder(path)?;
+        // Lost blocks are no lost votes, so a start repairs them (D8).
+        create_folder(&path.join("blocks"))
+            .map_err(|error| DirectoryError::Io(path.join("blocks"), error))?;
         unfinished::remove_mark(path).map_err(io)?;
         Ok(Self { path: path.to_owned(), meta, store, _lock: lock })
     }
@@ -353,14 +356,14 @@ impl DataDirectory {
         })?;
         Self::check(path, &text, identities)?;
         store_at(path)?;
-        Self::check_folders(path)
+        Self::check_log_folder(path)
     }
 
-    fn check_folders(path: &Path) -> Result<(), DirectoryError> {
-        if path.join("wal").is_dir() && path.join("blocks").is_dir() {
+    fn check_log_folder(path: &Path) -> Result<(), DirectoryError> {
+        if path.join("wal").is_dir() {
             return Ok(());
         }
-        Err(DirectoryError::Damaged(path.to_owned(), "the folder wal or blocks is missing".to_owned()))
+        Err(DirectoryError::Damaged(path.to_owned(), "the folder wal is missing".to_owned()))
     }
 
     fn lock(path: &Path) -> Result<File, DirectoryError> {

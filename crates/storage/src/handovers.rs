@@ -3,6 +3,7 @@
 
 use crate::disk::{Disk, replace_file};
 use crate::frame::{FrameBinding, Position};
+use crate::state::folder::unreadable;
 use quorate_types::{CertificateKind, Epoch, Handover, LedgerId, Record, Seq};
 use std::io;
 
@@ -67,13 +68,9 @@ impl<D: Disk> Handovers<D> {
         if !self.has(&name)? {
             return Ok(None);
         }
-        let bytes = self.disk.read(&name)?;
-        let damaged = || {
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("handovers/{name} is damaged; copy it from another replica"),
-            )
-        };
+        let bytes =
+            self.disk.read(&name).map_err(|error| unreadable(format_args!("handovers/{name}"), error))?;
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("handovers/{name} is damaged"));
         let frame = FrameBinding::new(self.ledger, epoch.get()).read(&bytes, 0);
         let frame = frame.filter(|frame| frame.end == bytes.len()).ok_or_else(damaged)?;
         let handover: Handover = quorate_codec::decode(frame.payload).map_err(|_| damaged())?;

@@ -36,7 +36,7 @@
 //! - `blocks/*.kept-N`: the block files, `*.places` files and base that the node had before it discarded or
 //!   fetched a state. The sealed files return under their numbers; see [`blocks::KeptBlocks`].
 //! - `state/*.damaged`: the state that a node last set aside because it could not start from it. No
-//!   program reads it.
+//!   program reads it, and the node removes it once it has a source of a state that is no older.
 //! - `REOPENINGS`: in a sealed directory, the heights at which `quorate reopen` has opened other ledgers.
 //! - `set-aside-*`: former contents of the directory; see [`directory::set_aside`].
 //! - `restore.unfinished`: the files of a restore, until they are complete.

@@ -6,7 +6,7 @@ mod epoch;
 mod ledger;
 mod takeover;
 
-use crate::blocks::{BlockStore, Disputed, Known, lacks_places, salvage};
+use crate::blocks::{BlockStore, Disputed, Known, lacks_places, salvage, unless_damaged};
 use crate::disk::{Disk, is_full};
 use crate::log::LogError;
 use crate::state::{StateStore, is_damage};
@@ -20,7 +20,7 @@ use quorate_types::{
 };
 use std::sync::Arc;
 
-pub use epoch::{OpenedEpoch, open_epoch};
+pub use epoch::{Resumed, resume};
 pub use ledger::{LedgerSource, OpenedLedger, Repair};
 pub use takeover::take_over;
 
@@ -32,7 +32,7 @@ const RECORDS_PER_CALL: usize = 64;
 pub enum RecoveryError {
     /// The disk failed.
     #[error("{0}")]
-    Disk(#[from] std::io::Error),
+    Disk(std::io::Error),
     /// The log cannot be used.
     #[error("{0}")]
     Log(#[from] LogError),
@@ -42,12 +42,26 @@ pub enum RecoveryError {
     /// A block that the replica needs in order to start is damaged.
     #[error("the store is damaged: {0}")]
     Blocks(String),
+    /// The handover of an epoch that has ended is damaged or missing.
+    #[error("{0}")]
+    Handover(String),
+    /// Executing the certified block at this height again gave another header.
+    #[error("the store is damaged: block {0} got a different header when this replica executed it again")]
+    Differs(Seq),
     /// This program cannot use the genesis, or does not know the ledger's version of the rules.
     #[error("{0}")]
     Ledger(LedgerError),
-    /// The stores contradict each other in a way that no crash can cause.
+    /// The log contradicts the other stores in a way that no crash can cause, so it may lack votes.
     #[error("the store is damaged: {0}")]
     Corrupt(String),
+}
+
+/// Damage counts as damage to blocks, unless the reader of the state or of a handover says otherwise. So no
+/// step of a start can mistake it for lost votes, which only a [`LogError`] or a contradiction shows (D8).
+impl From<std::io::Error> for RecoveryError {
+    fn from(error: std::io::Error) -> Self {
+        if is_damage(&error) { Self::Blocks(error.to_string()) } else { Self::Disk(error) }
+    }
 }
 
 impl From<LedgerError> for RecoveryError {
@@ -66,23 +80,16 @@ impl RecoveryError {
         if is_damage(&error) { Self::State(error.to_string()) } else { Self::Disk(error) }
     }
 
-    /// Classifies a block store error as either damage or a disk failure.
-    fn of_blocks(error: std::io::Error) -> Self {
-        match error.kind() {
-            std::io::ErrorKind::InvalidData => Self::Blocks(error.to_string()),
-            _ => Self::Disk(error),
-        }
+    /// Classifies the error of reading a handover as either damage or a disk failure.
+    pub fn of_handover(error: std::io::Error) -> Self {
+        if is_damage(&error) { Self::Handover(error.to_string()) } else { Self::Disk(error) }
     }
 
     /// Whether this error reports a missing, truncated or damaged file on a working disk. Returns
     /// `false` after a failed write or sync: the process must then stop and must not try again
     /// (D3).
     pub fn is_damage(&self) -> bool {
-        match self {
-            Self::Disk(error) => is_damage(error),
-            Self::Blocks(_) | Self::Corrupt(_) => true,
-            Self::Log(_) | Self::State(_) | Self::Ledger(_) => false,
-        }
+        matches!(self, Self::Blocks(_) | Self::Corrupt(_))
     }
 }
 
@@ -137,9 +144,9 @@ pub fn open_blocks<D: Disk>(
         _ => open(durable),
     });
     let (mut blocks, aside) = match opened {
-        Err(damage) if damage.kind() == std::io::ErrorKind::InvalidData => {
+        Err(damage) if is_damage(&damage) => {
             let salvaged = salvage().and_then(|()| open(durable));
-            (salvaged.map_err(RecoveryError::of_blocks)?, Opened::Damaged(damage.to_string()))
+            (salvaged?, Opened::Damaged(damage.to_string()))
         }
         opened => (opened?, Opened::Intact),
     };
@@ -218,17 +225,11 @@ pub fn replay<D: Disk>(
             let disputed = blocks.dispute(height)?;
             match execute_again(ledger, blocks, store, (local, certificate))? {
                 Again::Same(machine) => Ok(Replayed { machine, disputed: Some(disputed) }),
-                Again::Differs(height) => Err(differs(height)),
+                Again::Differs(height) => Err(RecoveryError::Differs(height)),
             }
         }
-        Again::Differs(height) => Err(differs(height)),
+        Again::Differs(height) => Err(RecoveryError::Differs(height)),
     }
-}
-
-fn differs(height: Seq) -> RecoveryError {
-    RecoveryError::Corrupt(format!(
-        "block {height} got a different header when this replica executed it again"
-    ))
 }
 
 /// The result of executing the stored blocks again.
@@ -248,8 +249,8 @@ fn execute_again<D: Disk>(
     let mut machine = stored_machine(ledger, blocks, store)?;
     while machine.height() < blocks.tip() {
         let height = machine.height().next();
-        let missing = || RecoveryError::Corrupt(format!("block {height} is missing"));
-        let stored = blocks.block(height).map_err(RecoveryError::of_blocks)?.ok_or_else(missing)?;
+        let missing = || RecoveryError::Blocks(format!("block {height} is missing"));
+        let stored = blocks.block(height)?.ok_or_else(missing)?;
         machine.check_rules().map_err(LedgerError::from)?;
         let batch = stored.block.batch.clone().map(|batch| Arc::new(HashedBatch::new(batch)));
         let executed = machine.try_execute(height, batch).map_err(RecoveryError::of_state)?;
@@ -269,10 +270,7 @@ fn execute_again<D: Disk>(
             && height.is_checkpoint(ledger.1.parameters.checkpoint_every)
             && let Some(state) = machine.take_checkpoint(height).map_err(RecoveryError::of_state)?
         {
-            let proof = match proof_of_state(blocks, height, certificate.cloned()) {
-                Err(error) if is_damage(&error) => None,
-                proof => proof?,
-            };
+            let proof = unless_damaged(proof_of_state(blocks, height, certificate.cloned()))?;
             store.commit(state, proof, blocks.first()).map_err(RecoveryError::of_state)?;
         }
     }
@@ -290,14 +288,12 @@ fn stored_machine<D: Disk>(
     let header = match &stored {
         None => None,
         Some(stored) if stored.height == Seq::ZERO => Some(genesis_header(genesis)?),
-        Some(stored) => {
-            Some(blocks.header(stored.height).map_err(RecoveryError::of_blocks)?.ok_or_else(|| {
-                RecoveryError::Blocks(format!(
-                    "the stored state is the state after block {}, but this block is missing",
-                    stored.height
-                ))
-            })?)
-        }
+        Some(stored) => Some(blocks.header(stored.height)?.ok_or_else(|| {
+            RecoveryError::Blocks(format!(
+                "the stored state is the state after block {}, but this block is missing",
+                stored.height
+            ))
+        })?),
     };
     if stored.is_none() && blocks.first() > Seq::new(1) {
         let first = blocks.first();
@@ -330,7 +326,7 @@ pub fn recover<D: Disk>(
     if machine.height() < local {
         let tip = machine.height();
         let why = format!("the log has the local checkpoint {local}, but the blocks end at {tip}");
-        return Err(RecoveryError::Corrupt(why));
+        return Err(RecoveryError::Blocks(why));
     }
     not_cut_short(&records, machine.height(), window)?;
     let verified = verify_records(members, verifier, records)?;
@@ -352,11 +348,8 @@ pub fn recover<D: Disk>(
     height = height.max(blocks.first().previous());
     while height <= machine.height() {
         // The replica needs no vote on a damaged block below the local checkpoint.
-        let header = match blocks.header(height) {
-            Err(error) if height < settled && is_damage(&error) => None,
-            header => header?,
-        };
-        if let Some(header) = header {
+        let header = blocks.header(height);
+        if let Some(header) = if height < settled { unless_damaged(header) } else { header }? {
             headers.push((height, header_hash(&header)));
             if height > settled {
                 batches.push((height, header.batch_digest));

@@ -6,6 +6,7 @@
 //! and then removes unused files. So after a crash the store has either the previous checkpoint or
 //! the new one.
 
+mod aside;
 mod check;
 pub(crate) mod folder;
 mod manifest;
@@ -27,6 +28,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+pub(crate) use aside::set_aside;
 pub use check::StateCheck;
 pub use folder::is_damage;
 pub use reader::{OpenedState, StateReader, open_state};
@@ -35,7 +37,6 @@ pub(crate) use scratch::{Borrowed, ScratchPages};
 
 /// The file in which a replica describes damage that it has found.
 const DAMAGE_MARK: &str = "damage";
-const SET_ASIDE_SUFFIX: &str = ".damaged";
 
 type Stored = Option<(StoredState, Option<StateProof>)>;
 
@@ -52,6 +53,8 @@ pub struct StateStore {
     empty: Tree,
     index: Arc<Index>,
     stored: Arc<Mutex<Stored>>,
+    /// The height of the state that is set aside, if a start has found one.
+    aside: Arc<Mutex<Option<Seq>>>,
 }
 
 impl std::fmt::Debug for StateStore {
@@ -105,7 +108,8 @@ impl StateStore {
         {
             by_name.truncate(&page_files::name_of(*last), end.saturating_sub(*last))?;
         }
-        Ok(Self { folder, pages, empty, index: Arc::new(index), stored: Arc::new(Mutex::new(stored)) })
+        let (index, stored) = (Arc::new(index), Arc::new(Mutex::new(stored)));
+        Ok(Self { folder, pages, empty, index, stored, aside: Arc::default() })
     }
 
     fn lock(&self) -> MutexGuard<'_, Stored> {
@@ -193,6 +197,7 @@ impl StateStore {
         *self.lock() = Some((state, proof));
         self.pages.remove_below(addresses.start)?;
         self.index.remove_replaced()?;
+        self.remove_set_aside(manifest.height)?;
         Ok(true)
     }
 }
@@ -214,26 +219,6 @@ pub(crate) fn discard_index(disk: Arc<dyn SharedDisk>, ledger: LedgerId, sizes: 
     manifest.state(&open_pages(&folder, Some(&manifest), sizes, Access::Read)?.1)?.0.tree.verify()?;
     Manifest { runs: vec![RunInfo::lacking(manifest.height)], ..manifest }.write(&folder)?;
     clear_mark(&*folder.disk)
-}
-
-/// Empties a store that is marked as damaged. Renames the store's files to `*.damaged`, and deletes
-/// any state that was set aside earlier.
-pub(crate) fn set_aside(shared: &dyn SharedDisk) -> io::Result<()> {
-    let mut disk = shared.by_name();
-    let names = disk.list()?;
-    // Existing `*.damaged` files normally come from an older state, and are deleted. Keep them if
-    // the manifest is missing. In that case, an earlier call may have been interrupted after
-    // renaming the manifest, which is the first file to be renamed. The `*.damaged` files would
-    // then be part of the very state that this call is setting aside.
-    let manifest = names.iter().find(|name| *name == manifest::NAME);
-    for name in names.iter().filter(|name| manifest.is_some() && name.ends_with(SET_ASIDE_SUFFIX)) {
-        disk.remove(name)?;
-    }
-    for name in manifest.into_iter().chain(names.iter().filter(|name| is_data_file(name))) {
-        disk.rename(name, &format!("{name}{SET_ASIDE_SUFFIX}"))?;
-    }
-    disk.sync_directory()?;
-    clear_mark(shared)
 }
 
 /// Undoes [`mark_damaged`].

@@ -245,13 +245,21 @@ pub fn read_fetched<D: Disk>(
     Ok(Fetched { header, certificate, state })
 }
 
-/// Saves the progress of a state transfer in the transfer file.
+/// Saves the progress of a state transfer in the transfer file. First frees the room of a damaged state in
+/// `store` that the fetched one replaces (D4).
 ///
 /// # Errors
 /// If the disk fails; the process must then stop (D3).
-pub fn keep_transfer<D: Disk>(transfer: &mut TransferFile<D>, record: &TransferRecord) -> io::Result<()> {
+pub fn keep_transfer<D: Disk>(
+    transfer: &mut TransferFile<D>,
+    store: &StateStore,
+    record: &TransferRecord,
+) -> io::Result<()> {
     match record {
-        TransferRecord::Begin { parts, kept } => transfer.begin(parts, kept),
+        TransferRecord::Begin { parts, kept } => {
+            store.remove_set_aside(parts.header.height)?;
+            transfer.begin(parts, kept)
+        }
         TransferRecord::Add(message) => transfer.add(message),
         TransferRecord::End => transfer.end(),
     }

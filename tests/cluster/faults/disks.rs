@@ -174,8 +174,8 @@ fn every_damaged_file_is_repaired_or_named() {
     // new votes, which the old `image` lacks. The test therefore updates `image` after each repair.
     let files: [(&str, &dyn Fn() -> PathBuf); 6] = [
         ("META.toml", &|| data.join("META.toml")),
-        ("a handover", &|| newest(&data.join("handovers"))),
         ("the log", &|| newest(&data.join("wal"))),
+        ("a handover", &|| newest(&data.join("handovers"))),
         ("the state", &|| data.join("state/checkpoint")),
         ("the blocks", &|| newest(&data.join("blocks"))),
         ("the state without all blocks", &|| data.join("state/checkpoint")),
@@ -196,13 +196,10 @@ fn every_damaged_file_is_repaired_or_named() {
             let fate = fate(&net);
             results.push(format!("{name} {what}: {fate:?}"));
             match (name, &fate) {
-                // If META.toml, the handover or the log is damaged, the replica cannot know its
+                // If META.toml or the log is damaged, the replica cannot know its
                 // earlier votes, so it must not vote.
                 ("META.toml", Fate::Refused(9 | 74, error)) => {
                     assert!(error.contains("node2/data"), "{error}")
-                }
-                ("a handover", Fate::Refused(74, error)) => {
-                    assert!(error.contains("handovers/0000000000000000.handover"), "{error}");
                 }
                 ("the log", Fate::Refused(74, error)) => {
                     assert!(error.contains("segment") || error.contains("the log"), "{error}");
@@ -219,7 +216,7 @@ fn every_damaged_file_is_repaired_or_named() {
                     between_two_logs = numbered(&image.join("wal")).len() > 1;
                 }
                 // The replica recovers from its stored state, from its blocks, or from its peers.
-                ("the blocks" | "the state" | "the state without all blocks", Fate::Votes) => {
+                ("a handover" | "the blocks" | "the state" | "the state without all blocks", Fate::Votes) => {
                     copy(&data, &image)
                 }
                 (name, fate) => panic!("{name} {what}: {fate:?}\n{}", results.join("\n")),

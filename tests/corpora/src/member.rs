@@ -217,7 +217,7 @@ impl Member {
         match action {
             Action::Core(effect) => self.apply(effect),
             Action::KeepTransfer(record) => {
-                steps::keep_transfer(&mut self.transfer, &record).expect("the disk must work");
+                steps::keep_transfer(&mut self.transfer, &self.state, &record).expect("the disk must work");
             }
             Action::Install(fetched) => self.install(*fetched),
             Action::Answer { .. } => {}

@@ -155,6 +155,9 @@ impl<S: Signer> CoreThread<S> {
     fn message(&mut self, from: ReplicaId, message: Result<Verified<CheckedMessage>, Malformed>) {
         match message {
             Ok(message) => self.event(Event::Message { from, message }),
+            // G2: correct members send these until both sides are in the same epoch. The verify queue
+            // still limits what they cost.
+            Err(Malformed::OtherEpoch) => {}
             Err(why) => {
                 let name = self.dispatcher.shared.member_name(from);
                 self.dispatcher.shared.metrics.bad_message(name);

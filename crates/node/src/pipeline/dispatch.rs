@@ -91,7 +91,8 @@ impl Dispatcher {
             Action::KeepTransfer(record) => {
                 // This write blocks the core thread, which provides backpressure: the replica
                 // cannot fetch a state from its peers faster than the disk can store it.
-                if let Err(error) = steps::keep_transfer(&mut lock(&self.shared.transfer), &record) {
+                let Ok(store) = self.shared.state_store.with(|store| store.clone()) else { return };
+                if let Err(error) = steps::keep_transfer(&mut lock(&self.shared.transfer), &store, &record) {
                     disk_failed("transfer", &error);
                 }
                 if !matches!(record, TransferRecord::End) {

@@ -123,6 +123,11 @@ pub(crate) async fn run(
                 Ok(Message::StateParts(_))
                     if shared.trust.members().is_pair() && shared.history.doubts(peer) => {}
                 Ok(message) => {
+                    if let Message::Notice(Notice::Status(status)) = &message
+                        && status.epoch > shared.trust.members().epoch()
+                    {
+                        shared.later_epoch.notify_one();
+                    }
                     if is_useful(&shared.status(), &message) {
                         queue(shared, links, verify, (peer, message, bytes.len()));
                     }

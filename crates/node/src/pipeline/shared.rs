@@ -23,10 +23,10 @@ use quorate_storage::{BlockStore, DataDirectory, Handovers, RealDisk, StateStore
 use quorate_types::{MemberSet, ReplicaId, Reservation, Seq};
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 
 /// The replica's status. The core thread publishes a new one after each pass of its loop.
 #[derive(Clone, Debug)]
@@ -115,6 +115,8 @@ pub(crate) struct Shared {
     pub(crate) state: SharedState,
     pub(crate) waiters: Waiters,
     pub(crate) peer_faults: PeerFaults,
+    /// Notified whenever a peer claims to be in a later epoch.
+    pub(crate) later_epoch: Notify,
     pub(crate) history: History,
     pub(crate) inherited: Inherited,
     /// Whether the data directory is sealed, so that the node only serves as an archive (O1).
@@ -128,6 +130,8 @@ pub(crate) struct Shared {
     pub(super) primary_clock: ClockAlarm,
     pub(crate) started: Instant,
     disk_alarm: Mutex<Option<String>>,
+    /// Whether this run has looked at its disk. Until then, the lack of an alarm says nothing.
+    pub(crate) is_disk_measured: AtomicBool,
     /// The warning that the disk will be full within weeks. Unlike the alarm, it pauses no repair.
     pub(crate) disk_forecast: Mutex<Option<String>>,
     /// The latest panic in application code during this run. Such a panic fails only the
@@ -177,6 +181,7 @@ impl Shared {
             state: parts.state,
             waiters: Waiters::default(),
             peer_faults: PeerFaults::default(),
+            later_epoch: Notify::new(),
             voters: Voters::default(),
             ignored_certificates: Mutex::default(),
             history: History::default(),
@@ -186,6 +191,7 @@ impl Shared {
             primary_clock: ClockAlarm::default(),
             started: Instant::now(),
             disk_alarm: Mutex::new(None),
+            is_disk_measured: AtomicBool::new(false),
             disk_forecast: Mutex::new(None),
             application_panic: Mutex::new(None),
             published: Mutex::new(parts.published),

@@ -16,8 +16,9 @@ use futures_util::{FutureExt, StreamExt};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{Tls, TlsFiles, causes, endpoint, handover_from, v1};
 use quorate_proof::TrustRoot;
+use quorate_storage::state::is_damage;
 use quorate_storage::{DataDirectory, Handovers, RealDisk};
-use quorate_types::{Handover, MemberSet};
+use quorate_types::{Handover, MemberSet, Seq};
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -31,7 +32,8 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-/// How often this node polls a gateway while too few members are connected to form a quorum.
+/// How often this node polls a gateway while too few members are connected to form a quorum, or while a peer
+/// claims a later epoch.
 const ASK_INTERVAL: Duration = Duration::from_secs(2);
 /// How often this node polls a gateway while the node is connected to a quorum. Polling is still
 /// needed, because the connected peers may already be in a later epoch. This node cannot verify
@@ -166,17 +168,36 @@ fn other_gateways(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet, me:
 /// Decides when a node asks which gateway.
 struct Turns {
     questions: usize,
-    last_asked: Instant,
+    began: Instant,
+    last_asked: Option<Instant>,
+    /// The last executed block when a peer claimed a later epoch, and the time of the first such claim.
+    claimed: Option<(Seq, Instant)>,
 }
 
 impl Turns {
-    /// The gateway to ask at `now`, if a question is due.
-    fn next<'g>(&mut self, gateways: &'g [String], is_connected: bool, now: Instant) -> Option<&'g String> {
-        if is_connected && now.duration_since(self.last_asked) < CONNECTED_ASK_INTERVAL {
-            return None;
-        }
+    fn new(began: Instant) -> Self {
+        Self { questions: 0, began, last_asked: None, claimed: None }
+    }
+
+    /// Whether a regular question is due at `now`.
+    fn is_due(&self, is_connected: bool, now: Instant) -> bool {
+        !is_connected || now.duration_since(self.last_asked.unwrap_or(self.began)) >= CONNECTED_ASK_INTERVAL
+    }
+
+    /// Whether to ask now that a peer claims a later epoch. A replica that still executes blocks ends its epoch
+    /// by itself, while an early handover would make it fetch a state. Nothing proves the claim, so it causes
+    /// no more questions than a lack of peers does.
+    fn is_prompted(&mut self, executed: Seq, now: Instant) -> bool {
+        self.claimed.take_if(|(height, _)| *height != executed);
+        let is_old = |at: Instant| now.duration_since(at) >= ASK_INTERVAL;
+        let (_, since) = *self.claimed.get_or_insert((executed, now));
+        (executed == Seq::ZERO || is_old(since)) && self.last_asked.is_none_or(is_old)
+    }
+
+    /// The gateway to ask at `now`.
+    fn next<'g>(&mut self, gateways: &'g [String], now: Instant) -> Option<&'g String> {
         let turn = self.questions.checked_rem(gateways.len())?;
-        (self.questions, self.last_asked) = (self.questions + 1, now);
+        (self.questions, self.last_asked) = (self.questions + 1, Some(now));
         gateways.get(turn)
     }
 }
@@ -198,23 +219,30 @@ pub(crate) async fn run(config: FileConfig, shared: Arc<Shared>) {
     // The two members of a pair cannot connect while only one of them knows of a promotion.
     let members = shared.trust.members();
     let needed = if members.is_pair() { 2 } else { members.quorums().strong() };
-    let mut turns = Turns { questions: 0, last_asked: Instant::now() };
+    let mut turns = Turns::new(Instant::now());
     let (files, mut tls) = (tls_files(&config), tls(&config));
     let gateways = || other_gateways(&config, &shared.trust, &shared.seats(), shared.me.index());
     let (trust, handovers, mut asked) = (&shared.trust, &handovers, FuturesUnordered::new());
     let mut pause = Box::pin(sleep(ASK_INTERVAL));
+    let mut is_due = false;
     loop {
+        if std::mem::take(&mut is_due)
+            && let Some(gateway) = turns.next(&gateways(), Instant::now()).cloned()
+        {
+            tls = files.read_again(&tls);
+            let tls = tls.clone();
+            asked.push(async move { (gateway.clone(), ask(&gateway, tls, trust, handovers).await) });
+        }
         let (gateway, answer): (String, _) = tokio::select! {
             () = &mut ended => return,
             Some(answered) = asked.next() => answered,
+            () = shared.later_epoch.notified() => {
+                is_due = turns.is_prompted(shared.status().executed, Instant::now());
+                continue;
+            }
             () = &mut pause => {
                 pause.set(sleep(ASK_INTERVAL));
-                let is_connected = shared.published().rtts.len() + 1 >= needed;
-                if let Some(gateway) = turns.next(&gateways(), is_connected, Instant::now()).cloned() {
-                    tls = files.read_again(&tls);
-                    let tls = tls.clone();
-                    asked.push(async move { (gateway.clone(), ask(&gateway, tls, trust, handovers).await) });
-                }
+                is_due = turns.is_due(shared.published().rtts.len() + 1 >= needed, Instant::now());
                 continue;
             }
         };
@@ -257,23 +285,30 @@ fn handovers_at(config: &FileConfig) -> Result<PathBuf, NodeError> {
     Ok(directory)
 }
 
-/// Verifies the chain of stored handovers, starting at the genesis. Returns `None` if a handover is
-/// invalid.
-fn follow_stored(keys: &Keys, directory: &Path) -> Result<Option<TrustRoot>, NodeError> {
-    let disk = RealDisk::open(directory).map_err(NodeError::Disk)?;
+/// Verifies the chain of stored handovers, from the genesis to the first one that is missing, damaged or
+/// invalid. Also returns whether that one is only missing.
+fn follow_stored(config: &FileConfig, keys: &Keys) -> Result<(TrustRoot, bool), NodeError> {
+    let disk = RealDisk::open(&handovers_at(config)?).map_err(NodeError::Disk)?;
     let stored = Handovers::new(disk, keys.trust().ledger());
     let mut trust = keys.trust().clone();
-    while let Some(handover) = stored.get(trust.members().epoch()).map_err(NodeError::Disk)? {
-        if trust.follow(&handover).is_err() {
-            return Ok(None);
+    loop {
+        match stored.get(trust.members().epoch()) {
+            Ok(None) => return Ok((trust, true)),
+            Ok(Some(handover)) if trust.follow(&handover).is_ok() => {}
+            Err(error) if !is_damage(&error) => return Err(NodeError::Disk(error)),
+            _ => return Ok((trust, false)),
         }
     }
-    Ok(Some(trust))
 }
 
-/// The newest epoch that the stored handovers prove. Returns `None` if a handover is invalid.
+/// The newest epoch that the stored handovers prove. Returns `None` if a handover is damaged or invalid.
 pub(crate) fn newest_stored(config: &FileConfig, keys: &Keys) -> Result<Option<TrustRoot>, NodeError> {
-    follow_stored(keys, &handovers_at(config)?)
+    follow_stored(config, keys).map(|(trust, are_valid)| are_valid.then_some(trust))
+}
+
+/// Asks the gateways for the handovers that follow the intact ones. Returns whether any has supplied them.
+pub(crate) async fn fetch_damaged(config: &FileConfig, keys: &Keys) -> Result<bool, NodeError> {
+    catch_up(config, &follow_stored(config, keys)?.0, false).await
 }
 
 /// P5: before a pair's primary starts, it asks the other gateways whether a later epoch has begun. A

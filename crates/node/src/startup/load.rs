@@ -13,7 +13,7 @@ use quorate_crypto::Ed25519Verifier;
 use quorate_ledger::ResumedTransfer;
 use quorate_pbft::Recovered;
 use quorate_storage::migration::upgrade;
-use quorate_storage::recovery::{OpenedEpoch, RecoveryError, open_epoch, recover, stable_certificate};
+use quorate_storage::recovery::{self, RecoveryError, Resumed, stable_certificate};
 use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, TransferFile};
 use quorate_types::{BlockCertificate, Members, Record};
 use std::sync::Arc;
@@ -95,31 +95,36 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     // again below.
     let kept = previous.stores.take().and_then(|open| stores::take_over(open, &found.records));
     previous.was_taken_over = kept.is_some();
-    let mut stores = match kept {
-        Some(stores) => stores,
+    let log_and_records = (&mut log, &mut found.records);
+    let (mut stores, Resumed { members, recovered }) = match kept {
+        Some(mut stores) => {
+            let checks = (&Ed25519Verifier as _, genesis.parameters.window);
+            let ledger_stores = (&mut stores.blocks, &stores.machine);
+            let resumed = recovery::resume(log_and_records, &mut handovers, checks, ledger_stores)?;
+            (stores, resumed)
+        }
         None => stores::open(
-            (&mut directory, &handovers),
+            (&mut directory, &mut handovers),
             &config.storage,
             (genesis, ledger),
-            (&mut log, &mut found.records),
+            log_and_records,
         )?,
     };
-    upgrade(&mut directory, (&mut log, &found.records), &mut stores.blocks)?;
-    let ledger_stores = (&mut stores.blocks, &stores.machine);
-    let OpenedEpoch { members, records } =
-        open_epoch(&mut log, &mut handovers, &Ed25519Verifier, ledger_stores, found.records)?;
+    let records = found.records;
+    upgrade(&mut directory, (&mut log, &records), &mut stores.blocks)?;
     let member = find_seat(keys, &handovers, &members)?;
     directory.rebind(&member.identity())?;
     keys.promote(&member)?;
-    let recorded = if config.node.record.is_some() { records.clone() } else { Vec::new() };
     let stable = stable_certificate(&records).cloned();
-    let window = genesis.parameters.window;
-    let recovered = recover(&members, window, &Ed25519Verifier, records, &stores.blocks, &stores.machine)?;
+    let recorded = if config.node.record.is_some() { records } else { Vec::new() };
     let transfer_disk =
         directory.transfer().and_then(|path| RealDisk::open(&path)).map_err(NodeError::Disk)?;
     let caps = Caps::new(&members, &genesis.parameters);
     let (transfer, fetched_parts) =
         TransferFile::open(transfer_disk, &caps, &members, &Ed25519Verifier).map_err(NodeError::Disk)?;
+    if let Some(parts) = &fetched_parts {
+        stores.state.remove_set_aside(parts.header.height).map_err(NodeError::Disk)?;
+    }
     // The replica is about to act on the records, so later damage to them is no torn tail (D4).
     log.mark_synced()?;
     let resume = Resume { recovered, records: recorded, fetched_parts };
@@ -137,10 +142,10 @@ fn find_seat(
     members: &Members,
 ) -> Result<LocalMember, NodeError> {
     let mut trust = keys.trust().clone();
-    let damaged = |why: String| NodeError::Recovery(RecoveryError::Corrupt(why));
+    let damaged = |why: String| NodeError::Recovery(RecoveryError::Handover(why));
     while trust.members().epoch() < members.epoch() {
         let epoch = trust.members().epoch();
-        let handover = handovers.get(epoch).map_err(NodeError::Disk)?;
+        let handover = handovers.get(epoch).map_err(RecoveryError::of_handover)?;
         let handover =
             handover.ok_or_else(|| damaged(format!("the handover that ended epoch {epoch} is missing")))?;
         trust

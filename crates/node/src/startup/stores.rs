@@ -5,10 +5,11 @@ use crate::diagnostics::faults::LogDisk;
 use crate::error::NodeError;
 use crate::pipeline::execution::Stores;
 use crate::startup::migration;
+use quorate_crypto::Ed25519Verifier;
 use quorate_ledger::applications;
 use quorate_storage::blocks::{Disputed, KeptBlocks};
 use quorate_storage::directory::is_sealed;
-use quorate_storage::recovery::{self, LedgerSource, Opened, OpenedLedger, Repair};
+use quorate_storage::recovery::{self, LedgerSource, Opened, OpenedLedger, Repair, Resumed};
 use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog};
 use quorate_types::{Genesis, LedgerId, Record};
 use std::sync::Arc;
@@ -35,17 +36,17 @@ pub(crate) fn take_over(open: Stores, records: &[Record]) -> Option<Stores> {
     fits.then_some(open)
 }
 
-/// Opens the stores. If the stored state is older than the last intact block, executes the later
+/// Opens the stores and the epoch. If the stored state is older than the last intact block, executes the later
 /// blocks again.
 ///
 /// # Errors
 /// If the disk fails, or the node cannot repair the damage.
 pub(crate) fn open(
-    (directory, handovers): (&mut DataDirectory, &Handovers<RealDisk>),
+    (directory, handovers): (&mut DataDirectory, &mut Handovers<RealDisk>),
     section: &StorageSection,
     (genesis, ledger): (&Genesis, LedgerId),
     log: (&mut SegmentedLog<LogDisk>, &mut Vec<Record>),
-) -> Result<Stores, NodeError> {
+) -> Result<(Stores, Resumed), NodeError> {
     let blocks = directory.blocks();
     // A node on a full disk must make room before it writes. The age of blocks that are set aside is
     // known only once the store reaches back to them.
@@ -54,7 +55,7 @@ pub(crate) fn open(
         let kept = RealDisk::open(&blocks).and_then(|disk| KeptBlocks::open(disk, ledger, None));
         kept.map_or(Ok(()), |mut kept| kept.remove_below(wanted)).map_err(NodeError::Disk)?;
     }
-    let source = LedgerSource {
+    let mut source = LedgerSource {
         program: &applications().into(),
         genesis,
         ledger,
@@ -69,7 +70,7 @@ pub(crate) fn open(
     let migrates =
         migration::import(directory, &source.state, (ledger, source.sizes)).map_err(NodeError::Disk)?;
     let mut was_damaged = false;
-    let opened = source.open(log, |error, repair| {
+    let (opened, resumed) = source.start(log, &Ed25519Verifier, |error, repair| {
         let repair = match repair {
             Repair::Abstain => {
                 return tracing::error!(
@@ -78,7 +79,7 @@ pub(crate) fn open(
                 );
             }
             Repair::Index => "builds its index of transactions again, in the background",
-            Repair::Execute => "keeps the files as *.damaged, and executes all blocks again",
+            Repair::Execute => "sets it aside, and executes all blocks again",
             Repair::Fetch => {
                 "sets state and blocks aside, and catches up from its peers and from those blocks"
             }
@@ -97,7 +98,7 @@ pub(crate) fn open(
             "the state is migrated; to undo this, run: quorate node downgrade"
         );
     }
-    Ok(reported(opened))
+    Ok((reported(opened), resumed))
 }
 
 /// Logs any repairs that were made while the stores were opened, and returns the stores.

@@ -21,7 +21,7 @@ impl Cluster {
             Action::Core(effect) => self.apply(member, effect),
             Action::KeepTransfer(record) => {
                 let Some(process) = &mut self.nodes[member.index()].process else { return };
-                if steps::keep_transfer(&mut process.transfer, &record).is_err() {
+                if steps::keep_transfer(&mut process.transfer, &process.state, &record).is_err() {
                     self.exit(member);
                 }
             }
@@ -88,6 +88,7 @@ impl Cluster {
         let seq = state.height;
         let proof = match steps::proof_of_state(&process.blocks, seq, certificate) {
             Ok(proof) => proof,
+            Err(error) if node.heals && is_damage(&error) => None,
             Err(error) => return self.cannot_read(member, &error),
         };
         match process.state.commit(state, proof, process.blocks.first()) {
@@ -211,6 +212,9 @@ impl Cluster {
             if killed && changes.get() == 2 { Err(io::Error::other("killed")) } else { Ok(()) }
         };
         let (state, blocks) = (&process.state, &mut process.blocks);
+        if node.heals && steps::keep_blocks(blocks, state, fetched.header.height).is_err() {
+            return self.exit(member);
+        }
         let header = fetched.header.clone();
         let installed = steps::install(
             fetched,
@@ -230,8 +234,11 @@ impl Cluster {
         self.done(member, self.now, Event::Installed { installed: Box::new(installed), admission });
     }
 
-    /// D4: a read error ends the process. Only a faulty disk causes read errors.
+    /// D4: a read error ends the process, unless it heals. Only a faulty disk causes read errors.
     fn cannot_read(&mut self, member: ReplicaId, error: &dyn std::fmt::Display) {
+        if self.nodes[member.index()].heals {
+            return;
+        }
         self.checkers.unreadable(member, error);
         if let Some(process) = &mut self.nodes[member.index()].process {
             // Mark the block store as damaged, so that the next startup scans all its files. A
@@ -244,7 +251,7 @@ impl Cluster {
 
     /// D3, D4: the process exits on any state store error. The replica repairs any damage when it
     /// restarts.
-    fn state_failed(&mut self, member: ReplicaId, error: &io::Error) {
+    pub(super) fn state_failed(&mut self, member: ReplicaId, error: &io::Error) {
         if is_damage(error) {
             hit("a running replica finds damage in its state");
             let _ = mark_damaged(&self.nodes[member.index()].disks.state, &error.to_string());
@@ -273,7 +280,8 @@ impl Cluster {
         // Reading a block may fail, but only if the member is faulty. A member can be running with
         // a damaged sealed block file, because it does not read sealed files at startup.
         let unreadable = || {
-            assert!(self.checkers.faulty.contains(&member), "{member} cannot read its blocks");
+            let may_fail = self.checkers.faulty.contains(&member) || self.nodes[member.index()].heals;
+            assert!(may_fail, "{member} cannot read its blocks");
             StoredOutcome::Pending
         };
         let mut height = process.blocks.first();

@@ -1,11 +1,12 @@
 //! Keeps track of the block files that are known to be damaged, and looks for damage (D8).
 
-use super::old::Keeper;
+use super::location::FrameLocation;
+use super::old::{Keeper, unless_damaged};
 use super::places::Head;
 use super::reader::FrameReader;
 use super::{BlockStore, base, dispute, is_unreadable, small_file};
 use crate::disk::Disk;
-use quorate_types::LedgerId;
+use quorate_types::{LedgerId, Seq};
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{MutexGuard, PoisonError};
@@ -64,9 +65,25 @@ impl<D: Disk> BlockStore<D> {
         result
     }
 
+    /// The file whose mending brings back the certificate of block `height`, which should be at `place`. A
+    /// certificate may come a file later than its block. If that file is gone, the block's own file takes it.
+    pub(super) fn file_to_mend(&self, height: Seq, place: FrameLocation) -> u64 {
+        let own = self.sealed_from(height).first().filter(|_| self.extent(place.file()).is_none());
+        own.map_or(place.file(), |head| head.end.file)
+    }
+
     /// The numbers of the block files that are known to be damaged, oldest first.
     pub fn damaged_files(&self) -> Vec<u64> {
         self.flaws().iter().copied().filter(|file| self.extent(*file).is_some()).collect()
+    }
+
+    /// The heights of the first and the last block in block file `file`.
+    pub fn heights_in(&self, file: u64) -> (Seq, Seq) {
+        if let Some((_, Some(head))) = self.extent(file) {
+            return (head.first, head.last());
+        }
+        let last_of = |file| self.last_sealed().plus(self.unsealed_up_to(file) as u64);
+        (last_of(file - 1).next(), last_of(file))
     }
 
     /// Stores the list of damaged files, if it has changed.
@@ -121,7 +138,14 @@ pub fn check<D: Disk>(disk: &D, keeper: &mut impl Keeper<D>, file: u64) -> io::R
             keeper.pace(frame.bytes.len())?;
         }
         let Some(head) = head else { return Ok(true) };
-        let has_holes = head.locations(disk, ledger)?.iter().any(|kept| kept.block.is_hole());
+        let locations = head.locations(disk, ledger)?;
+        for (height, kept) in (head.first.get()..).map(Seq::new).zip(&locations) {
+            // No check of a later file shows that it lacks such a certificate. The read notes that.
+            if kept.certificate.is_some_and(|place| place.file() != file) {
+                keeper.with_store(|store| unless_damaged(store.stored_certificate(height)))?;
+            }
+        }
+        let has_holes = locations.iter().any(|kept| kept.block.is_hole());
         Ok(!has_holes && Head::read(disk, ledger, file).is_some())
     };
     if !is_intact().or_else(|error| if is_unreadable(&error) { Ok(false) } else { Err(error) })? {

@@ -228,6 +228,16 @@ impl<D: Disk> BlockStore<D> {
         (0..before).filter(|at| at + 1 == before || self.sealed[*at].reach.file >= file).collect()
     }
 
+    /// The locations of a sealed file's blocks, without the certificates in files that are gone. `None` if its
+    /// `*.places` file is damaged.
+    fn locations_in_reach(&self, head: &Head) -> io::Result<Option<Vec<BlockLocation>>> {
+        let mut locations = unless_damaged(head.locations(&self.disk, self.ledger).map(Some))?;
+        for kept in locations.iter_mut().flatten() {
+            kept.certificate.take_if(|place| self.extent(place.file()).is_none());
+        }
+        Ok(locations)
+    }
+
     /// Describes `file`, which takes no more frames afterwards.
     fn plan(&mut self, file: u64) -> io::Result<Option<Plan>> {
         let Some((_, head)) = self.extent(file) else { return Ok(None) };
@@ -237,9 +247,7 @@ impl<D: Disk> BlockStore<D> {
         let unsealed = self.last_sealed().next();
         let (before, through) = (self.unsealed_up_to(file - 1), self.unsealed_up_to(file));
         let (first, count, locations) = match head {
-            Some(head) => {
-                (head.first, head.count, unless_damaged(head.locations(&self.disk, self.ledger).map(Some))?)
-            }
+            Some(head) => (head.first, head.count, self.locations_in_reach(&head)?),
             None => {
                 let locations = self.blocks.range(before..through).copied().collect();
                 (unsealed.plus(before as u64), through - before, Some(locations))
@@ -293,7 +301,7 @@ impl<D: Disk> BlockStore<D> {
             ));
         }
         if let Some(head) = own {
-            let locations = unless_damaged(head.locations(&self.disk, self.ledger).map(Some))?;
+            let locations = self.locations_in_reach(&head)?;
             let at = self.sealed.partition_point(|other| other.end.file < file);
             changed.push((at, end, locations.unwrap_or(located)));
         }

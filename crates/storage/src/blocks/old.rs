@@ -161,7 +161,7 @@ impl<D: Disk> BlockStore<D> {
 }
 
 /// Treats damage like absence.
-pub(super) fn unless_damaged<T>(read: io::Result<Option<T>>) -> io::Result<Option<T>> {
+pub(crate) fn unless_damaged<T>(read: io::Result<Option<T>>) -> io::Result<Option<T>> {
     read.or_else(|error| if is_unreadable(&error) { Ok(None) } else { Err(error) })
 }
 

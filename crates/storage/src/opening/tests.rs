@@ -1,6 +1,6 @@
 use super::*;
 use crate::backup::{Backup, restore};
-use crate::recovery::{LedgerSource, recover};
+use crate::recovery::{LedgerSource, Resumed};
 use crate::reopened::{NAME, carry};
 use crate::steps::append_executed;
 use crate::{Handovers, SimulatedDisk, SimulatedDisks};
@@ -355,7 +355,7 @@ fn o6_a_replica_starts_from_stores_whose_beginning_was_interrupted_anywhere() {
                     begin(&disks).unwrap();
                     disks.lose_unsynced_writes();
                 }
-                let source = LedgerSource {
+                let mut source = LedgerSource {
                     program: &applications().into(),
                     genesis,
                     ledger,
@@ -364,16 +364,13 @@ fn o6_a_replica_starts_from_stores_whose_beginning_was_interrupted_anywhere() {
                     retention: Default::default(),
                     state: Arc::new(disks.state.clone()),
                     sizes: TreeSizes::TINY,
-                    handovers: &Handovers::new(disks.handovers.clone(), ledger),
+                    handovers: &mut Handovers::new(disks.handovers.clone(), ledger),
                     is_alone: false,
                 };
                 let (mut log, mut found) = SegmentedLog::open(disks.log.clone(), ledger).unwrap();
-                let mut opened =
-                    source.open((&mut log, &mut found.records), |why, _| panic!("{why}")).unwrap();
-                let members = genesis.members_of_epoch_0(ledger).unwrap();
-                let recovered =
-                    recover(&members, 256, &Ed25519Verifier, found.records, &opened.blocks, &opened.machine)
-                        .unwrap();
+                let log = (&mut log, &mut found.records);
+                let (mut opened, Resumed { recovered, .. }) =
+                    source.start(log, &Ed25519Verifier, |why, _| panic!("{why}")).unwrap();
                 assert_eq!(
                     (recovered.executed.0, recovered.certified, recovered.records.len()),
                     (height, height, 1)

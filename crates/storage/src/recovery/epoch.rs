@@ -1,24 +1,60 @@
 //! Determines which epoch a replica runs in after it restarts or after an epoch ends (G2).
 
-use super::RecoveryError;
-use crate::blocks::BlockStore;
+use super::{RecoveryError, recover};
+use crate::blocks::{BlockStore, unless_damaged};
 use crate::disk::Disk;
 use crate::handovers::{Handovers, name_of};
 use crate::log::LogError;
 use quorate_crypto::{Cache, Verifier, header_hash, verify_one};
 use quorate_ledger::Machine;
-use quorate_pbft::Log;
+use quorate_pbft::{Log, Recovered};
 use quorate_types::{
     BlockCertificate, CertificateKind, CheckpointProof, Epoch, Handover, Members, Record, View,
 };
 
-/// The epoch that a replica is about to run in.
+/// What the protocol needs to go on.
 #[derive(Debug)]
-pub struct OpenedEpoch {
-    /// The members of this epoch. The statements in `records` are signed with the members' keys.
+pub struct Resumed {
+    /// The members of the epoch that the replica is about to run in.
     pub members: Members,
-    /// The records of the log.
-    pub records: Vec<Record>,
+    pub recovered: Recovered,
+}
+
+/// The last steps of a start, which follow the opening of the stores: opens the epoch, and builds the protocol
+/// core's input. `records` is the content of `log`, before and afterwards. `window` is the ledger's parameter.
+///
+/// # Errors
+/// If a store cannot be read or written, or if the stores contradict each other.
+pub fn resume<D: Disk>(
+    (log, records): (&mut impl Log<Error = LogError>, &mut Vec<Record>),
+    handovers: &mut Handovers<D>,
+    (verifier, window): (&dyn Verifier, u64),
+    (blocks, machine): (&mut BlockStore<D>, &Machine),
+) -> Result<Resumed, RecoveryError> {
+    let members = open_epoch((log, records), handovers, verifier, (blocks, machine))?;
+    let recovered = recover(&members, window, verifier, records.clone(), blocks, machine)?;
+    Ok(Resumed { members, recovered })
+}
+
+/// The epoch to which the log with these `records` belongs.
+pub(super) fn epoch_of(records: &[Record]) -> Epoch {
+    match records.first() {
+        Some(Record::Anchor { epoch, .. }) => *epoch,
+        _ => Epoch::ZERO,
+    }
+}
+
+/// Reads the handovers of all epochs that are known to have ended. These include the epochs before `epoch`.
+pub(super) fn handovers_of<D: Disk>(
+    handovers: &Handovers<D>,
+    epoch: Epoch,
+) -> Result<Vec<Handover>, RecoveryError> {
+    let stored = handovers.from(Epoch::ZERO, usize::MAX).map_err(RecoveryError::of_handover)?;
+    let lacking = Epoch::ZERO.plus(stored.len() as u64);
+    if lacking < epoch {
+        return Err(RecoveryError::Handover(format!("handovers/{} is missing", name_of(lacking))));
+    }
+    Ok(stored)
 }
 
 /// Opens the log's epoch, or the next epoch if the log's epoch has ended for this replica (G2). An
@@ -30,56 +66,45 @@ pub struct OpenedEpoch {
 /// A replica can receive an epoch's handover from its peers before it has that epoch's blocks. This
 /// function then skips every epoch for which the replica has a handover, and starts a new log for
 /// the epoch that follows. The replica later fetches a state instead of the missing blocks.
-///
-/// # Errors
-/// If a store cannot be read or written, or if the stores contradict each other.
-pub fn open_epoch<D: Disk>(
-    log: &mut impl Log<Error = LogError>,
+fn open_epoch<D: Disk>(
+    (log, records): (&mut impl Log<Error = LogError>, &mut Vec<Record>),
     handovers: &mut Handovers<D>,
     verifier: &dyn Verifier,
     (blocks, machine): (&mut BlockStore<D>, &Machine),
-    records: Vec<Record>,
-) -> Result<OpenedEpoch, RecoveryError> {
+) -> Result<Members, RecoveryError> {
     // Once an epoch has a handover, the code below discards that epoch's log records. Sync the
     // handovers first, so that a power cut cannot lose both the records and the handover.
-    handovers.make_durable()?;
-    let epoch = match records.first() {
-        Some(Record::Anchor { epoch, .. }) => *epoch,
-        _ => Epoch::ZERO,
-    };
-    let members = members_of(epoch, handovers, machine)?;
-    let ended = machine.members(epoch.next()).map(|next| next.after());
-    let local = local_certificate(&records).filter(|local| Some(local.height) == ended);
-    if let Some(certificate) = local {
+    handovers.make_durable().map_err(RecoveryError::Disk)?;
+    let epoch = epoch_of(records);
+    let mut ended = handovers_of(handovers, epoch)?;
+    let last = machine.members(epoch.next()).map(|next| next.after());
+    if let Some(certificate) = local_certificate(records).filter(|local| Some(local.height) == last) {
+        let before = ended.iter().find(|handover| handover.header.epoch.next() == epoch);
+        let members = members_after(before, machine)?;
         let handover = handover(&members, verifier, (blocks, machine), certificate.clone())?;
-        handovers.keep(&handover)?;
+        handovers.keep(&handover).map_err(RecoveryError::Disk)?;
+        ended = handovers_of(handovers, epoch.next())?;
     }
-    let mut latest = epoch;
-    while handovers.get(latest)?.is_some() {
-        latest = latest.next();
-    }
-    let members = if latest == epoch { members } else { members_of(latest, handovers, machine)? };
-    if latest > Epoch::ZERO
-        && let Some(handover) = handovers.get(latest.previous())?
-    {
+    let members = members_after(ended.last(), machine)?;
+    if let Some(handover) = ended.pop() {
         prove_last_block(handover.certificate, blocks)?;
     }
-    if latest == epoch {
-        return Ok(OpenedEpoch { members, records });
+    if members.epoch() == epoch {
+        return Ok(members);
     }
     if records.is_empty() && machine.height() > members.after() {
         let why =
             format!("the log was lost: it is empty, although there are blocks up to {}", machine.height());
         return Err(RecoveryError::Corrupt(why));
     }
-    let records = vec![begin(&members, machine)?];
-    log.compact(&records)?;
-    Ok(OpenedEpoch { members, records })
+    *records = vec![begin(&members, machine)?];
+    log.compact(records)?;
+    Ok(members)
 }
 
 /// Stores the certificate that ended an epoch with its block, if nothing else proves that block. The
 /// handover may have come from a peer, and the next epoch certifies no old blocks. On an idle ledger,
-/// their transactions would have no receipts.
+/// their transactions would have no receipts. A damaged block gets its certificate when its file is mended.
 fn prove_last_block<D: Disk>(
     certificate: BlockCertificate,
     blocks: &mut BlockStore<D>,
@@ -87,7 +112,8 @@ fn prove_last_block<D: Disk>(
     let last = certificate.height;
     if blocks.proven() < last
         && last <= blocks.tip()
-        && blocks.header(last)?.is_some_and(|header| header_hash(&header) == certificate.header)
+        && unless_damaged(blocks.header(last))?
+            .is_some_and(|header| header_hash(&header) == certificate.header)
     {
         blocks.append_certificate(certificate)?;
         blocks.sync()?;
@@ -95,26 +121,14 @@ fn prove_last_block<D: Disk>(
     Ok(())
 }
 
-/// The members of an epoch, from the handover of the previous epoch or from the genesis.
-fn members_of<D: Disk>(
-    epoch: Epoch,
-    handovers: &Handovers<D>,
-    machine: &Machine,
-) -> Result<Members, RecoveryError> {
-    let unknown = || {
-        let file = name_of(epoch.previous());
-        let why = format!(
-            "handovers/{file}, which has the members of epoch {epoch}, is missing; copy it from another replica"
-        );
-        RecoveryError::Corrupt(why)
-    };
-    if epoch == Epoch::ZERO {
-        return machine.members(epoch).ok_or_else(unknown);
-    }
-    let handover = handovers.get(epoch.previous())?.ok_or_else(unknown)?;
-    let members = handover.next.members(handover.header.ledger, epoch).map_err(|_| unknown())?;
-    let standby = machine.members(Epoch::ZERO).ok_or_else(unknown)?.has_standby();
-    Ok(members.with_standby(standby).opened_with(handover.certificate))
+/// The members that `handover` names, or else those of the genesis.
+fn members_after(handover: Option<&Handover>, machine: &Machine) -> Result<Members, RecoveryError> {
+    let first = machine.members(Epoch::ZERO);
+    let first = first.ok_or_else(|| RecoveryError::State("the state names no members".to_owned()))?;
+    let Some(Handover { header, certificate, next }) = handover else { return Ok(first) };
+    let invalid = |_| RecoveryError::Handover(format!("handovers/{} is invalid", name_of(header.epoch)));
+    let members = next.members(header.ledger, header.epoch.next()).map_err(invalid)?;
+    Ok(members.with_standby(first.has_standby()).opened_with(certificate.clone()))
 }
 
 /// Builds the handover for an epoch that has ended. `members` is that epoch's member set.
@@ -128,7 +142,7 @@ fn handover<D: Disk>(
     let refused = |why| RecoveryError::Corrupt(format!("epoch {epoch} has a bad final certificate: {why}"));
     let certificate =
         verify_one(members, verifier, &Cache::new(0), certificate).map_err(refused)?.into_inner();
-    let missing = || RecoveryError::Corrupt(format!("block {last}, the last of epoch {epoch}, is missing"));
+    let missing = || RecoveryError::Blocks(format!("block {last}, the last of epoch {epoch}, is missing"));
     let header = blocks.header(last)?.ok_or_else(missing)?;
     if header_hash(&header) != certificate.header || certificate.kind != CertificateKind::Checkpoint {
         let why = format!("the stored block {last} does not match the certificate that ended epoch {epoch}");
@@ -136,7 +150,7 @@ fn handover<D: Disk>(
     }
     // Store the certificate with the block. Peers that are still in the old epoch accept its last
     // block only with a certificate signed by that epoch's members.
-    if blocks.certificate(last)?.is_none() {
+    if unless_damaged(blocks.certificate(last))?.is_none() {
         blocks.append_certificate(certificate.clone())?;
         blocks.sync()?;
     }

@@ -1,6 +1,6 @@
-//! Opens the blocks and the state together, and replaces a damaged state (D4).
+//! Takes all steps of a start, and chooses the repair if any of them meets damage (D4, D8).
 
-use super::epoch::local_certificate;
+use super::epoch::{Resumed, epoch_of, handovers_of, local_certificate, resume};
 use super::{
     Opened, RecoveryError, Replayed, local_checkpoint_in, not_cut_short, open_blocks, replay,
     stable_checkpoint_in,
@@ -8,12 +8,14 @@ use super::{
 use crate::blocks::audit::newest_height;
 use crate::blocks::{
     self, BlockStore, Disputed, Retention, has_base, remove_places_from, replace_damaged_dispute,
+    unless_damaged,
 };
 use crate::disk::{Disk, SharedDisk};
 use crate::handovers::Handovers;
 use crate::log::LogError;
 use crate::state::{self, StateStore, is_damage};
 use crate::steps::prune_at_start;
+use quorate_crypto::Verifier;
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Machine, Program};
 use quorate_pbft::Log;
@@ -37,7 +39,7 @@ pub struct LedgerSource<'a, D> {
     pub retention: Retention,
     pub state: Arc<dyn SharedDisk>,
     pub sizes: TreeSizes,
-    pub handovers: &'a Handovers<D>,
+    pub handovers: &'a mut Handovers<D>,
     /// Whether the replica cannot expect a state from other members, as an archive cannot.
     pub is_alone: bool,
 }
@@ -72,17 +74,37 @@ pub enum Repair {
 }
 
 impl<D: Disk> LedgerSource<'_, D> {
-    /// Opens the ledger. `records` is the content of `log`. A repair may change both `log` and
-    /// `records`. If the state is damaged, calls `on_damage` with the reason and the kind of repair
-    /// before repairing it.
+    /// Opens the ledger and its epoch. `records` is the content of `log`, before and afterwards. If a
+    /// store is damaged, calls `on_damage` with the reason and the kind of repair before repairing it.
     ///
     /// # Errors
-    /// If the disk fails, or the replica cannot repair the damage.
-    pub fn open(
-        &self,
-        (log, records): (&mut impl Log<Error = LogError>, &mut Vec<Record>),
+    /// If the disk fails, the log or a handover is damaged, or the replica has no peers to repair from.
+    pub fn start(
+        &mut self,
+        log: (&mut impl Log<Error = LogError>, &mut Vec<Record>),
+        verifier: &dyn Verifier,
+        on_damage: impl FnMut(&str, Repair),
+    ) -> Result<(OpenedLedger<D>, Resumed), RecoveryError> {
+        let checks = (verifier, self.genesis.parameters.window);
+        self.open(log, on_damage, |log, handovers, opened| {
+            resume(log, handovers, checks, (&mut opened.blocks, &opened.machine))
+        })
+    }
+
+    /// Opens the stores, and takes the `last_steps` of the start. Damage leads to the same repairs,
+    /// whichever step meets it.
+    fn open<L: Log<Error = LogError>, T>(
+        &mut self,
+        (log, records): (&mut L, &mut Vec<Record>),
         mut on_damage: impl FnMut(&str, Repair),
-    ) -> Result<OpenedLedger<D>, RecoveryError> {
+        last_steps: impl Fn(
+            (&mut L, &mut Vec<Record>),
+            &mut Handovers<D>,
+            &mut OpenedLedger<D>,
+        ) -> Result<T, RecoveryError>,
+    ) -> Result<(OpenedLedger<D>, T), RecoveryError> {
+        // The choice of a repair depends on the members, so no repair may begin without them.
+        handovers_of(self.handovers, epoch_of(records))?;
         let window_end = stable_checkpoint_in(records).plus(self.genesis.parameters.window);
         if replace_damaged_dispute(&mut (self.blocks)()?, self.ledger, window_end)? {
             on_damage("the file disputed is damaged", Repair::Abstain);
@@ -91,10 +113,26 @@ impl<D: Disk> LedgerSource<'_, D> {
         if let Err(RecoveryError::State(why)) = opened {
             opened = self.rebuild_state(records, &why, &mut on_damage);
         }
-        let why = match &opened {
-            Err(RecoveryError::State(why) | RecoveryError::Blocks(why)) if self.has_peers()? => why,
-            _ => return opened,
+        let finish = |source: &mut Self, log: (&mut L, &mut Vec<Record>), mut opened| {
+            last_steps(log, source.handovers, &mut opened).map(|last| (opened, last))
         };
+        match opened.and_then(|opened| finish(self, (log, records), opened)) {
+            Err(RecoveryError::State(why) | RecoveryError::Blocks(why)) if self.has_peers()? => {
+                self.prepare_fetch((log, records), &why, &mut on_damage)?;
+                let opened = self.open_stores(records)?;
+                finish(self, (log, records), opened)
+            }
+            started => started,
+        }
+    }
+
+    /// Sets the state and the blocks aside, so that the replica catches up from its peers.
+    fn prepare_fetch(
+        &self,
+        (log, records): (&mut impl Log<Error = LogError>, &mut Vec<Record>),
+        why: &str,
+        on_damage: &mut impl FnMut(&str, Repair),
+    ) -> Result<(), RecoveryError> {
         self.check_log(records)?;
         on_damage(why, Repair::Fetch);
         hit("a replica fetches a state in place of a damaged one");
@@ -109,8 +147,7 @@ impl<D: Disk> LedgerSource<'_, D> {
         *records = records.drain(..).filter_map(|record| without_local_checkpoint(record, stable)).collect();
         log.compact(records)?;
         blocks::set_aside(&mut (self.blocks)()?)?;
-        state::set_aside(&*self.state)?;
-        self.open_stores(records)
+        Ok(state::set_aside(&*self.state)?)
     }
 
     /// Repairs a state store that is damaged for the reason `why`, without the help of peers.
@@ -161,11 +198,8 @@ impl<D: Disk> LedgerSource<'_, D> {
 
     /// Whether the latest known epoch has more than one member.
     fn has_peers(&self) -> io::Result<bool> {
-        let (mut epoch, mut members) = (Epoch::ZERO, self.genesis.members.len());
-        while let Some(handover) = self.handovers.get(epoch)? {
-            (epoch, members) = (epoch.next(), handover.next.seats.len());
-        }
-        Ok(members > 1)
+        let ended = self.handovers.from(Epoch::ZERO, usize::MAX)?;
+        Ok(ended.last().map_or(self.genesis.members.len(), |last| last.next.seats.len()) > 1)
     }
 
     /// The certificate of the local checkpoint. If that checkpoint is the previous epoch's last
@@ -212,6 +246,11 @@ impl<D: Disk> LedgerSource<'_, D> {
         {
             return Err(error.into());
         }
+        if let Some(height) = state.find_set_aside(stable_checkpoint_in(records))?
+            && leads_to(&blocks, state.position().unwrap_or(Seq::ZERO), height)?
+        {
+            state.remove_set_aside(height)?;
+        }
         let certificate = self.local_certificate(records)?;
         let Replayed { machine, disputed } = replay(
             (self.program, self.genesis),
@@ -221,6 +260,16 @@ impl<D: Disk> LedgerSource<'_, D> {
         )?;
         Ok(OpenedLedger { blocks, state, machine, opened, disputed })
     }
+}
+
+/// Whether `blocks` can read every block that leads from the state at `from` to the one at `to`.
+fn leads_to<D: Disk>(blocks: &BlockStore<D>, from: Seq, to: Seq) -> io::Result<bool> {
+    for height in (from.next().get()..=to.get()).map(Seq::new) {
+        if unless_damaged(blocks.block(height))?.is_none() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Rewrites or drops `record` so that it no longer claims a local checkpoint. A replica that

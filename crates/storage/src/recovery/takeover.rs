@@ -19,7 +19,7 @@ use quorate_types::Record;
 ///
 /// This function checks that `machine` has executed up to the last block of its epoch. It also
 /// checks that the log's local checkpoint has a certificate for that block's header.
-/// [`open_epoch`](super::open_epoch) verifies that a quorum has signed this certificate. A recovery
+/// [`resume`](super::resume) verifies that a quorum has signed this certificate. A recovery
 /// from disk makes two more checks, which a takeover does not need:
 ///
 /// - Recovery re-executes blocks to find wrong headers (K4). In a takeover, the certificate proves

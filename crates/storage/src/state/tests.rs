@@ -307,7 +307,7 @@ fn a_reader_works_beside_a_writer() {
 fn d4_setting_a_state_aside_can_be_interrupted_at_any_operation() {
     let (mut marked, _) = filled(6);
     let aside: Vec<_> =
-        files_on(&marked).into_iter().map(|(name, bytes)| (name + SET_ASIDE_SUFFIX, bytes)).collect();
+        files_on(&marked).into_iter().map(|(name, bytes)| (name + aside::SUFFIX, bytes)).collect();
     marked.create("earlier.pages.damaged", 0).unwrap();
     mark_damaged(&marked, "a reason").unwrap();
     for operation in 0.. {

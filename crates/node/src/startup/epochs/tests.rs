@@ -74,11 +74,26 @@ fn a_connected_node_asks_every_other_gateway_and_never_itself() {
     assert_eq!(gateways.len(), 4, "{gateways:?}");
     assert!(gateways.iter().all(|gateway| !gateway.contains("0:")), "{gateways:?}");
     let start = Instant::now();
-    let mut turns = Turns { questions: 0, last_asked: start };
-    let asked: Vec<String> = (1..=40)
-        .filter_map(|tick| turns.next(&gateways, true, start + ASK_INTERVAL * tick).cloned())
-        .collect();
+    let mut turns = Turns::new(start);
+    let ask = |now| turns.is_due(true, now).then(|| turns.next(&gateways, now).unwrap().clone());
+    let asked: Vec<String> = (1..=40).map(|tick| start + ASK_INTERVAL * tick).filter_map(ask).collect();
     assert_eq!(asked, gateways);
+}
+
+#[test]
+fn g2_claims_of_a_later_epoch_prompt_a_stuck_node_once_in_each_interval() {
+    let (start, gateways) = (Instant::now(), [String::new()]);
+    let questions = |executed: fn(u64) -> u64| {
+        let mut turns = Turns::new(start);
+        let asks = |ms: &u64| {
+            let now = start + Duration::from_millis(*ms);
+            turns.is_prompted(Seq::new(executed(*ms)), now) && turns.next(&gateways, now).is_some()
+        };
+        Vec::from_iter((0..5_000).filter(asks))
+    };
+    assert_eq!(questions(|_| 0), [0, 2_000, 4_000], "a node without blocks");
+    assert_eq!(questions(|_| 7), [2_000, 4_000], "a node that gets no further");
+    assert_eq!(questions(|ms| 1 + ms / 1_000), [0; 0], "a node that catches up");
 }
 
 /// Gateways that answer as their names say. The slow ones need longer than [`GATEWAY_TIMEOUT`] to connect.

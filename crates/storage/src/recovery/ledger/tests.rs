@@ -1,11 +1,13 @@
 use super::*;
 use crate::state::tests::{CUTS, files_on};
-use crate::steps::{append_executed, proof_of_state};
-use crate::{SegmentedLog, SimulatedDisk, SimulatedDisks};
-use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id, header_hash};
-use quorate_ledger::applications;
+use crate::steps::{append_executed, keep_transfer, proof_of_state};
+use crate::{SegmentedLog, SimulatedDisk, SimulatedDisks, TransferFile};
+use quorate_codec::Caps;
+use quorate_crypto::{Ed25519Signer, Ed25519Verifier, Signer, genesis_ledger_id, header_hash};
+use quorate_ledger::{StateProof, TransferRecord, applications};
 use quorate_types::{
-    Digest, GenesisMember, LedgerTime, ReplicaId, Signature, SignedStatement, Statement, View,
+    Digest, GenesisMember, Header, LedgerTime, ReplicaId, Signature, SignedStatement, StateParts, Statement,
+    View,
 };
 
 const CHECKPOINT: Seq = Seq::new(16);
@@ -16,6 +18,8 @@ struct Replica {
     genesis: Genesis,
     disks: SimulatedDisks,
     is_alone: bool,
+    /// A block that the last step of a start reads.
+    read_last: Option<Seq>,
 }
 
 fn vote(seq: u64) -> Record {
@@ -36,7 +40,7 @@ impl Replica {
         let mut genesis = Genesis::new("repairs", LedgerTime(1), (0..members).map(member).collect());
         (genesis.parameters.checkpoint_every, genesis.parameters.window) = (8, 16);
         genesis.allow_crash_only = members == 1;
-        let replica = Self { genesis, disks: SimulatedDisks::default(), is_alone: false };
+        let replica = Self { genesis, disks: SimulatedDisks::default(), is_alone: false, read_last: None };
         let OpenedLedger { mut blocks, state, mut machine, .. } = replica.start().unwrap().0;
         let (epoch, kind) = (Epoch::ZERO, CertificateKind::Checkpoint);
         for height in (1..=TIP.get()).map(Seq::new) {
@@ -86,7 +90,7 @@ impl Replica {
         retain_blocks: Option<u64>,
     ) -> Result<(OpenedLedger<SimulatedDisk>, Option<Repair>), RecoveryError> {
         let ledger = genesis_ledger_id(&self.genesis);
-        let source = LedgerSource {
+        let mut source = LedgerSource {
             program: &applications().into(),
             genesis: &self.genesis,
             ledger,
@@ -95,16 +99,20 @@ impl Replica {
             retention: Retention { blocks: retain_blocks, days: None },
             state: Arc::new(self.disks.state.clone()),
             sizes: TreeSizes::TINY,
-            handovers: &Handovers::new(self.disks.handovers.clone(), ledger),
+            handovers: &mut Handovers::new(self.disks.handovers.clone(), ledger),
             is_alone: self.is_alone,
         };
         let ((mut log, mut records), mut repair) = (self.log()?, None);
-        let opened = source.open((&mut log, &mut records), |_, how| repair = Some(how))?;
+        // The log's records have no valid signatures, so the start ends with the stores.
+        let last_steps = |_: (&mut _, &mut _), _: &mut _, opened: &mut OpenedLedger<_>| {
+            Ok(self.read_last.map_or(Ok(None), |height| opened.blocks.header(height))?)
+        };
+        let (opened, _) = source.open((&mut log, &mut records), |_, how| repair = Some(how), last_steps)?;
         Ok((opened, repair))
     }
 
     fn fork(&self) -> Self {
-        Self { genesis: self.genesis.clone(), disks: self.disks.fork(), is_alone: self.is_alone }
+        Self { genesis: self.genesis.clone(), disks: self.disks.fork(), ..*self }
     }
 
     /// Returns copies of the replica, each with a different kind of damage to its state.
@@ -361,4 +369,58 @@ fn d3_a_start_prunes_even_if_no_byte_is_free() {
         let (opened, repair) = replica.start().unwrap();
         assert_eq!((opened.blocks.first(), opened.machine.height(), repair), (first, TIP, None));
     });
+}
+
+#[test]
+fn d8_a_damaged_block_leads_to_a_repair_even_if_the_last_step_of_a_start_meets_it() {
+    let replica = Replica { read_last: Some(Seq::new(1)), ..Replica::new(4, false) };
+    replica.disks.blocks.flip("0000000000000001.blk", 60, 0);
+    assert_eq!(replica.start().unwrap().1, Some(Repair::Fetch));
+    is_ready_to_fetch(&replica);
+}
+
+fn has_state_aside(replica: &Replica) -> bool {
+    replica.disks.state.list().unwrap().iter().any(|name| name.ends_with(".damaged"))
+}
+
+#[test]
+fn d4_a_state_that_the_blocks_can_rebuild_needs_no_room_beside_the_new_one() {
+    let replica = Replica::new(1, false);
+    for damaged in replica.damaged() {
+        damaged.disks.state.limit(replica.disks.state.used() * 3 / 2);
+        assert_eq!(damaged.start().unwrap().0.machine.height(), TIP);
+        assert!(!has_state_aside(&damaged));
+    }
+}
+
+#[test]
+fn d4_a_state_stays_aside_if_a_block_that_leads_to_it_is_damaged() {
+    for damaged in Replica::new(1, false).damaged() {
+        damaged.disks.blocks.flip("0000000000000002.blk", 60, 0);
+        for _ in 0..2 {
+            assert!(matches!(damaged.start(), Err(RecoveryError::Blocks(_))));
+            assert!(has_state_aside(&damaged));
+        }
+    }
+}
+
+#[test]
+fn d4_a_state_stays_aside_until_a_peer_supplies_one_that_is_no_older() {
+    let replica = Replica::new(4, true);
+    let StateProof { header, certificate } = replica.start().unwrap().0.state.proof().unwrap();
+    let members = replica.genesis.members_of_epoch_0(header.ledger).unwrap();
+    let caps = Caps::new(&members, &replica.genesis.parameters);
+    for damaged in replica.damaged() {
+        for (height, stays) in [(CHECKPOINT.previous(), true), (CHECKPOINT, false)] {
+            let state = damaged.start().unwrap().0.state;
+            assert!(has_state_aside(&damaged));
+            let disk = damaged.disks.transfer.clone();
+            let (mut transfer, _) = TransferFile::open(disk, &caps, &members, &Ed25519Verifier).unwrap();
+            let (header, certificate) = (Header { height, ..header.clone() }, certificate.clone());
+            let parts = StateParts { header, certificate, parts: Vec::new() }.into();
+            let begin = TransferRecord::Begin { parts, kept: Default::default() };
+            keep_transfer(&mut transfer, &state, &begin).unwrap();
+            assert_eq!(has_state_aside(&damaged), stays);
+        }
+    }
 }

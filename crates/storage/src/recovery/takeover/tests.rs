@@ -1,5 +1,5 @@
 use super::*;
-use crate::recovery::{RecoveryError, open_blocks, open_epoch, recover, replay};
+use crate::recovery::{RecoveryError, open_blocks, replay, resume};
 use crate::state::tests::{copied_to, leaves_of, open};
 use crate::steps::{append_executed, install};
 use crate::{Handovers, SegmentedLog, SimulatedDisk};
@@ -116,22 +116,20 @@ impl Replica {
 
     /// Opens the next epoch. Returns the replica's data as text, so that tests can compare two
     /// replicas.
-    fn next_epoch(mut self, records: Vec<Record>) -> Vec<String> {
+    fn next_epoch(mut self, mut records: Vec<Record>) -> Vec<String> {
         let (genesis, ledger) = (genesis(), genesis_ledger_id(&genesis()));
         let (mut log, _) = SegmentedLog::open(SimulatedDisk::new(), ledger).unwrap();
         let mut handovers = Handovers::new(SimulatedDisk::new(), ledger);
         let stores = (&mut self.blocks, &self.machine);
-        let opened = open_epoch(&mut log, &mut handovers, &Trusting, stores, records).unwrap();
-        assert_eq!(opened.members.epoch(), Epoch::new(1));
-        let (members, window) = (&opened.members, genesis.parameters.window);
-        let records = opened.records.clone();
-        let recovered = recover(members, window, &Trusting, records, &self.blocks, &self.machine).unwrap();
+        let checks = (&Trusting as _, genesis.parameters.window);
+        let resumed = resume((&mut log, &mut records), &mut handovers, checks, stores).unwrap();
+        assert_eq!(resumed.members.epoch(), Epoch::new(1));
         let state = self.machine.state();
         let (sender, session) = (genesis.clients[0].key, SessionId::new(1));
         assert!(state.session(sender, session).is_some(), "the change must have used a number");
         vec![
-            format!("{opened:?}"),
-            format!("{recovered:?}"),
+            format!("{records:?}"),
+            format!("{resumed:?}"),
             format!("{:?}", (state.height(), state.root(), state.header_hash(), state.time())),
             format!("{:?}", state.session(sender, session)),
             format!("{:?}", (self.machine.epoch(), self.machine.pending_work(), self.machine.versions())),
@@ -161,14 +159,14 @@ fn d3_an_epoch_does_not_begin_again_after_a_failed_sync() {
     let begin = |harm: fn(&SimulatedDisk, &SimulatedDisk)| {
         let mut replica = Replica::after(LAST);
         replica.store_state(LAST);
-        let records = vec![Record::LocalCheckpoint(checkpoint(&replica.header(LAST)))];
+        let mut records = vec![Record::LocalCheckpoint(checkpoint(&replica.header(LAST)))];
         assert!(replica.take_over(&records));
         let (ledger, log_disk) = (genesis_ledger_id(&genesis()), SimulatedDisk::new());
         let (mut log, _) = SegmentedLog::open(log_disk.clone(), ledger).unwrap();
         let mut handovers = Handovers::new(SimulatedDisk::new(), ledger);
         harm(&replica.disk, &log_disk);
         let stores = (&mut replica.blocks, &replica.machine);
-        open_epoch(&mut log, &mut handovers, &Trusting, stores, records).unwrap_err()
+        resume((&mut log, &mut records), &mut handovers, (&Trusting, 2 * LAST), stores).unwrap_err()
     };
     let failed = [begin(|blocks, _| blocks.fail_syncs()), begin(|_, log| log.fail_syncs())];
     assert!(failed.iter().all(|error| !error.is_damage()), "{failed:?}");
@@ -178,7 +176,8 @@ fn d3_an_epoch_does_not_begin_again_after_a_failed_sync() {
     });
     let cut = begin(|blocks, _| blocks.clone().truncate(&blocks.list().unwrap()[0], 1).unwrap());
     let damaged = [flipped, cut];
-    assert!(damaged.iter().all(RecoveryError::is_damage), "{damaged:?}");
+    assert!(damaged.iter().all(|error| matches!(error, RecoveryError::Blocks(_))), "{damaged:?}");
+    assert!(damaged.iter().all(RecoveryError::is_damage));
 }
 
 /// A lagging replica fetches the epoch's final state from its peers instead of executing the last
