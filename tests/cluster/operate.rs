@@ -4,6 +4,7 @@ mod at_rest;
 mod audit;
 mod automation;
 mod backup;
+mod backup_ends;
 mod backup_runs;
 pub(crate) mod by_hand;
 mod cards;

@@ -44,6 +44,8 @@
 #
 #   QUORATE=../old/target/debug/quorate tests/ledgers/make.sh backups 244d9de
 #
+# backups/recorded.tar.gz is from the commit "Record where a backup begins and ends".
+#
 # The archive in release-0.2 is a pair from commit 242e14db. The one in release-0.4 is from commit 5399887c, and
 # has a held raise, a receipt and a sealed value. They are made as the one in format-3 is.
 #
@@ -250,7 +252,7 @@ fi
 # and enough bytes to seal a block file. The node has one more entry than the backup.
 if [ "$1" = backups ]; then
   name=${2:?name the commit, as in 244d9de}
-  declare -A hosts=([244d9de]=1 [58b0eafc]=2 [00811324]=3 [242e14db]=4 [06e040b4]=5 [5399887c]=6)
+  declare -A hosts=([244d9de]=1 [58b0eafc]=2 [00811324]=3 [242e14db]=4 [06e040b4]=5 [5399887c]=6 [recorded]=7)
   cd "$work"
   q testnet new "$name" -n 1 --allow-crash-only --address "127.77.244.${hosts[$name]}" --base-port 18560 --checkpoint-every 16
   q testnet up "$name" --detach

@@ -24,6 +24,7 @@ use quorate_proof::chain::{
     check_contents,
 };
 use quorate_storage::RealDisk;
+use quorate_storage::backup::{Expected, Extent, doubt_about_end};
 use quorate_storage::blocks::audit::{AuditError as FileError, Tail, read_entries};
 use quorate_storage::blocks::{Base, Entry};
 use quorate_storage::reopened::TopicAudit;
@@ -66,10 +67,17 @@ pub(crate) fn audit_files(
     progress: &dyn Fn(u64),
 ) -> Result<Report> {
     let mut state = FoundState::read(files, trust)?;
+    let expected = match state.stored {
+        StoredState::InUse => Ok(None),
+        _ => Expected::read(&files.data, trust.ledger(), &files.scratch),
+    };
     let mut verification = Verification::new(trust, files, files.base(trust)?, &state, options.replay)?;
     let read = verification.read(files, workers(options.jobs), state.topics.as_mut(), progress);
     let tail = read.map_err(|wrong| wrong.error(files, &verification.chain))?;
     verification.check_state(&state).map_err(|wrong| wrong.error(files, &verification.chain))?;
+    if let Some(expected) = expected.map_err(|error| files.unreadable_state(error))? {
+        expected.check(verification.extent).map_err(|lost| files.error(Cause::Incomplete(lost)))?;
+    }
     verification.report(files, state, tail)
 }
 
@@ -170,6 +178,7 @@ struct Verification<'t> {
     trust: &'t TrustRoot,
     chain: Chain,
     old_hashes: OldHashes,
+    extent: Extent,
     /// Executes every block again. `None` unless the options ask for that.
     replay: Option<Replay>,
     /// The header of the block that produced the stored state. `None` until that block has been
@@ -205,10 +214,11 @@ impl<'t> Verification<'t> {
         }
         let replay = replay.then(|| Replay::new(trust)).transpose().map_err(|cause| files.error(cause))?;
         let state_height = state.summary.as_ref().map(|state| state.height);
+        let extent = Extent::after(base.as_ref());
         let start = base.map_or(genesis, |base| base.header);
         let state_header = Some(start).filter(|header| state_height == Some(header.height));
         let old_hashes = OldHashes::new(files.scratch.clone());
-        Ok(Self { trust, chain, old_hashes, replay, state_header, state_height, opening })
+        Ok(Self { trust, chain, old_hashes, extent, replay, state_header, state_height, opening })
     }
 
     /// Checks all block files. One thread reads the files, the workers check the entries, and the
@@ -221,7 +231,7 @@ impl<'t> Verification<'t> {
         progress: &dyn Fn(u64),
     ) -> Result<Tail, Invalid> {
         let disk = RealDisk::open(&files.blocks).map_err(|error| Invalid::File(error.into()))?;
-        let trust = self.trust;
+        let (trust, mut extent) = (self.trust, self.extent);
         std::thread::scope(|scope| {
             let (mut entries, mut checked) = (Vec::new(), Vec::new());
             for _ in 0..workers {
@@ -233,12 +243,14 @@ impl<'t> Verification<'t> {
             }
             let reader = scope.spawn(move || {
                 let mut turn = turns(&entries);
-                read_entries(&disk, trust.ledger(), |entry, read| {
-                    if let (Some(topics), Entry::Block(stored)) = (&mut topics, &entry) {
-                        topics.add_block(stored);
+                let tail = read_entries(&disk, trust.ledger(), |entry, read| {
+                    match &entry {
+                        Entry::Block(stored) => topics.iter_mut().for_each(|topics| topics.add_block(stored)),
+                        Entry::Certificate(certificate) => extent.add(certificate),
                     }
                     turn.next().is_some_and(|worker| worker.send((entry, read)).is_ok())
-                })
+                });
+                (tail, extent)
             });
             // Visit the workers in the same order as the reader thread, so that the blocks arrive
             // in chain order.
@@ -248,7 +260,9 @@ impl<'t> Verification<'t> {
                 progress(read);
             }
             drop(checked);
-            reader.join().expect("reading does not panic").map_err(Invalid::File)
+            let tail;
+            (tail, self.extent) = reader.join().expect("reading does not panic");
+            tail.map_err(Invalid::File)
         })
     }
 
@@ -308,7 +322,11 @@ impl<'t> Verification<'t> {
             removed_clients: replayed.or(state.summary.map(|summary| summary.removed)),
             opening: self.opening,
             unproven_topics: unproven_topics.map_err(|error| opening::unreadable(files, error))?,
-            warnings: files.lacks(self.trust),
+            warnings: files
+                .lacks(self.trust)
+                .into_iter()
+                .chain(doubt_about_end(&files.data, chain.certified()))
+                .collect(),
             torn_bytes: tail.torn,
         })
     }

@@ -1,12 +1,14 @@
 //! Chooses the blocks and the checkpoint for a backup, and restores a node from a backup.
 //! `quorate_storage::backup` writes the files.
 
+mod awaited;
 mod blocks;
 mod error;
 mod restorable;
 mod restoring;
 mod state;
 
+pub(crate) use awaited::Awaited;
 pub(crate) use blocks::Copying;
 pub(crate) use error::Error;
 pub(crate) use restorable::check_state;
@@ -59,27 +61,25 @@ pub(crate) struct Report {
     /// The height that the run has tried to reach.
     pub(crate) newest: Seq,
     pub(crate) checkpoint: Seq,
-    /// The last damaged block that a new backup has had to begin after.
-    pub(crate) skipped: Option<Seq>,
     /// Whether the topic entries from before a reopening are missing.
     pub(crate) lacks_old_entries: bool,
 }
 
 /// Adds the ledger in `files` to the backup in `out`, which may be new. `trust` must know the epochs in
-/// `files`. The node may be running.
+/// `files`. The node may be running, and then gets `patience` to bring back blocks that the backup needs.
 pub(crate) async fn create<G: Gateways>(
     (files, mut trust): (&LedgerFiles, TrustRoot),
     out: &Path,
-    gateways: &G,
+    (gateways, patience): (&G, Duration),
     progress: &mut dyn FnMut(Copying),
 ) -> Result<Report, G::Error> {
-    blocks::check_repair_has_ended(files, &trust)?;
-    let mut backup = Backup::open(out, trust.ledger())?;
-    let had = backup.tip();
-    let mut source = Source::new(files, &trust, progress);
     // This node may lag behind the others. So try to copy up to the ledger's newest certified
     // block, or up to this node's newest block if that is higher.
     let confirmed = gateways.confirmed(trust.ledger()).await;
+    awaited::wait((files, &trust), (out, confirmed), patience).await?;
+    let mut backup = Backup::open(out, trust.ledger())?;
+    let had = backup.tip();
+    let mut source = Source { progress, files, trust: trust.clone(), patience };
     let newest = source.copy(&mut backup, (Seq::ZERO..=Seq::MAX, confirmed), CONFIRMED_LIMIT).await?;
     let checkpoint = loop {
         // The membership may have changed during the copy. Load any new members' keys, which are
@@ -88,12 +88,8 @@ pub(crate) async fn create<G: Gateways>(
         backup.keep_handovers(&trust.handovers_to(trust.members().epoch()))?;
         let found = ProvenState::find(gateways, files, (&trust, out)).await?;
         if let Some(height) = found.height().filter(|height| *height > backup.tip()) {
-            if source.hole.is_none() {
-                source.copy(&mut backup, (height..=height, height), BLOCKS_LIMIT).await?;
-            }
-            if let Some(hole) = source.hole {
-                return Err(BackupError::Hole(hole).into());
-            }
+            source.trust = files.follow(source.trust)?;
+            source.copy(&mut backup, (height..=height, height), BLOCKS_LIMIT).await?;
         }
         trust = files.follow(trust)?;
         backup.keep_handovers(&trust.handovers_to(trust.members().epoch()))?;
@@ -108,14 +104,10 @@ pub(crate) async fn create<G: Gateways>(
     let lacks_old_entries = !is_carried && files.is_reopened(&trust);
     let (first, height) = (backup.first(), backup.tip());
     backup.close()?;
-    if let Some(hole) = source.hole {
-        return Err(BackupError::Hole(hole).into());
-    }
-    // Count the blocks that this run copied. Leave out heights below the backup's first block: the
-    // node had pruned them, so they were never copied.
+    // Count the blocks that this run copied. Those below the backup's first block were never copied.
     let new = height.get().saturating_sub(had.get().max(first.get().saturating_sub(1)));
-    let (ledger, skipped) = (trust.ledger(), source.skipped);
-    Ok(Report { ledger, first, height, header, had, new, newest, checkpoint, skipped, lacks_old_entries })
+    let ledger = trust.ledger();
+    Ok(Report { ledger, first, height, header, had, new, newest, checkpoint, lacks_old_entries })
 }
 
 /// Returns the header of the last block in the backup. First checks that the backup's newest

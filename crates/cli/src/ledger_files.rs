@@ -2,14 +2,17 @@
 
 mod advice;
 mod error;
+mod older_blocks;
 
 pub(crate) use advice::unusable;
 pub(crate) use error::Result;
 pub use error::{AuditError, Cause};
 use quorate_ledger::reopen::{has_opening, is_opening};
+use quorate_node::FileConfig;
+use quorate_node::config::environment;
 use quorate_proof::TrustRoot;
 use quorate_storage::backup::newest_height;
-use quorate_storage::blocks::{Base, KeptBlocks, read_base};
+use quorate_storage::blocks::{Base, KeptBlocks, Retention, read_base};
 use quorate_storage::state::{OpenedState, open_state};
 use quorate_storage::{Handovers, RealDisk, reopened, state_file};
 use std::path::{Path, PathBuf};
@@ -24,6 +27,18 @@ pub(crate) struct LedgerFiles {
     handovers: PathBuf,
     /// The directory for temporary files.
     pub(crate) scratch: PathBuf,
+    /// Which blocks the node wants. `None` without its configuration.
+    pub(crate) retention: Option<Retention>,
+}
+
+fn is_block_file(entry: std::io::Result<std::fs::DirEntry>) -> bool {
+    entry.is_ok_and(|entry| entry.path().extension().is_some_and(|extension| extension == "blk"))
+}
+
+/// The retention in the configuration beside the data directory `data`.
+fn retention_beside(data: &Path) -> Option<Retention> {
+    let path = std::path::absolute(data).ok()?.with_file_name("quorate.toml");
+    Some(FileConfig::load(&path, environment().ok()?.into_iter()).ok()?.storage.retention())
 }
 
 impl LedgerFiles {
@@ -32,16 +47,14 @@ impl LedgerFiles {
     pub(crate) fn find(path: &Path) -> Result<Self> {
         let found = |blocks, data: PathBuf| {
             let (handovers, scratch) = (data.join("handovers"), std::env::temp_dir());
-            Ok(Self { named: path.to_owned(), blocks, data, handovers, scratch })
+            let retention = retention_beside(&data);
+            Ok(Self { named: path.to_owned(), blocks, data, handovers, scratch, retention })
         };
         for data in [path.join("data"), path.to_owned()] {
             if data.join("blocks").is_dir() {
                 return found(data.join("blocks"), data);
             }
         }
-        let is_block_file = |entry: std::io::Result<std::fs::DirEntry>| {
-            entry.is_ok_and(|entry| entry.path().extension().is_some_and(|extension| extension == "blk"))
-        };
         let failed = |cause| AuditError::new(path, path, cause);
         let mut files = std::fs::read_dir(path).map_err(|error| failed(Cause::Io(path.to_owned(), error)))?;
         // The backup of a ledger without blocks may have lost its empty folders.
@@ -75,6 +88,10 @@ impl LedgerFiles {
         files.filter_map(|file| file.ok()?.metadata().ok()).map(|metadata| metadata.len()).sum()
     }
 
+    pub(crate) fn has_block_files(&self) -> bool {
+        std::fs::read_dir(&self.blocks).is_ok_and(|mut files| files.any(is_block_file))
+    }
+
     /// The header and certificate of the last pruned block, if blocks were pruned.
     pub(crate) fn base(&self, trust: &TrustRoot) -> Result<Option<Base>> {
         let disk = RealDisk::open(&self.blocks).map_err(|error| self.unreadable_blocks(error))?;
@@ -87,7 +104,7 @@ impl LedgerFiles {
             || self.base(trust).ok().flatten().is_some_and(|base| is_opening(&base.header, trust.genesis()))
     }
 
-    /// Says what a user cannot read from these files, although no pruning has removed it.
+    /// Says what a user cannot read from these files, unless their node does without it.
     pub(crate) fn lacks(&self, trust: &TrustRoot) -> Vec<String> {
         let entries = (self.is_reopened(trust) && !self.data.join(reopened::NAME).exists()).then(|| {
             format!("{} is missing, and with it the topic entries from before the reopening", reopened::NAME)
@@ -110,7 +127,7 @@ impl LedgerFiles {
         let unindexed = unindexed.map(|last| {
             format!("blocks {first} to {last} are not indexed yet; the node does that while it runs")
         });
-        entries.into_iter().chain(kept).chain(unindexed).collect()
+        entries.into_iter().chain(self.lacks_older_blocks(trust)).chain(kept).chain(unindexed).collect()
     }
 
     pub(crate) fn unreadable_blocks(&self, error: std::io::Error) -> AuditError {

@@ -8,12 +8,14 @@
 //! restored from a backup does not vote until the members admit its new data directory (L2).
 
 mod copying;
+mod extent;
+mod index_sum;
 mod last_run;
 mod restoring;
 
 pub use crate::blocks::audit::newest_height;
 use crate::blocks::audit::{AuditError, check_unsealed, read_entries};
-use crate::blocks::{BlockStore, FILE_BYTES};
+use crate::blocks::{BlockStore, Entry, FILE_BYTES, read_base};
 use crate::directory::create_folder;
 use crate::disk::RealDisk;
 use crate::frame::Position;
@@ -21,6 +23,7 @@ use crate::handovers::Handovers;
 use crate::log::LogError;
 use crate::reopened::{self, Reopened};
 use crate::state_file::{NAME as STATE_FILE, StateDraft, StateError, StateFile};
+use extent::Record;
 use quorate_crypto::header_hash;
 use quorate_ledger::{Machine, StateProof};
 use quorate_types::{BlockCertificate, CertificateKind, Digest, Handover, Header, LedgerId, Seq};
@@ -29,6 +32,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 pub use copying::CertificateCheck;
+pub use extent::{Expected, Extent, doubt_about_end, is_backup};
 pub use last_run::distrust;
 pub use restoring::restore;
 
@@ -52,7 +56,10 @@ pub enum BackupError {
     /// The log of the restored node cannot be written.
     #[error("{0}")]
     Log(#[from] LogError),
-    /// The backup needs blocks that the source has already pruned.
+    /// The backup at this path has less than an earlier run left in it. The text says what it lacks.
+    #[error("{0} has lost a part of the backup: {1}")]
+    Incomplete(PathBuf, String),
+    /// The backup needs blocks below the first one of the source.
     #[error(
         "the backup ends at block {tip}, but the source begins only at block {first}: the blocks between them are missing"
     )]
@@ -125,6 +132,11 @@ pub struct Backup {
     blocks: BlockStore<RealDisk>,
     handovers: Handovers<RealDisk>,
     state: StateFile,
+    /// What earlier runs have left.
+    expected: Expected,
+    extent: Extent,
+    /// The handovers that go into the backup before the blocks of a later epoch do.
+    announced: Vec<Handover>,
     /// Where the source had the backup's last block.
     seen_at: Position,
     /// When an earlier run checked the whole backup, if this run relies on that.
@@ -197,6 +209,11 @@ fn check_ledger(path: &Path, ledger: LedgerId) -> Result<(), BackupError> {
     }
 }
 
+/// The folder of a backup's block files. Storage without folders leaves them beside the state.
+fn blocks_in(path: &Path) -> PathBuf {
+    Some(path.join("blocks")).filter(|blocks| blocks.is_dir()).unwrap_or_else(|| path.to_owned())
+}
+
 fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, BackupError> {
     result.map_err(|error| BackupError::Io(path.to_owned(), error))
 }
@@ -207,8 +224,8 @@ impl Backup {
     ///
     /// # Errors
     /// If the disk fails. Also fails if another process is using the backup, or if `path` holds
-    /// unrelated files, a damaged backup or another ledger's backup. Such a refusal changes no
-    /// block.
+    /// unrelated files, a damaged or incomplete backup, or another ledger's backup. Such a refusal
+    /// changes no block.
     pub fn open(path: &Path, ledger: LedgerId) -> Result<Self, BackupError> {
         check_directory(path)?;
         at(path, create_folder(path))?;
@@ -232,10 +249,19 @@ impl Backup {
         // interrupted write, and discards the damaged block and all later ones. If the node being
         // backed up has already pruned those blocks, they could not be copied again.
         let durable = state.position()?.unwrap_or(Seq::ZERO);
+        let expected = at(path, Expected::with_row(path, ledger, state.extent()?))?;
+        let mut extent = expected.blocks();
         let read = if is_untouched {
             check_unsealed(&blocks, ledger)
         } else {
-            read_entries(&blocks, ledger, |_, _| true).map(drop)
+            extent = Extent::after(at(path, read_base(&blocks, ledger))?.as_ref());
+            let see = |entry, _| {
+                if let Entry::Certificate(certificate) = entry {
+                    extent.add(&certificate);
+                }
+                true
+            };
+            read_entries(&blocks, ledger, see).map(drop)
         };
         match read {
             Ok(()) => {}
@@ -246,17 +272,35 @@ impl Backup {
             }
             Err(error) => return Err(BackupError::Unfinished(path.to_owned(), error)),
         }
+        expected.check_blocks(extent).map_err(|lost| BackupError::Incomplete(path.to_owned(), lost))?;
         let blocks = at(path, BlockStore::open_with(blocks, ledger, FILE_BYTES, durable))?;
         let handovers = Handovers::new(disk("handovers")?, ledger);
-        Ok(Self { path: path.to_owned(), ledger, blocks, handovers, state, seen_at, checked, _lock: lock })
+        let (path, announced) = (path.to_owned(), Vec::new());
+        Ok(Self {
+            path,
+            ledger,
+            blocks,
+            handovers,
+            state,
+            expected,
+            extent,
+            announced,
+            seen_at,
+            checked,
+            _lock: lock,
+        })
     }
 
-    /// Ends a run, so that the next one need not read the backup's old blocks.
+    /// Ends a run. Records what the backup has, and spares the next run from reading its old blocks.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// If the disk fails, or the backup lacks a file that it had after an earlier run.
     pub fn close(mut self) -> Result<(), BackupError> {
         at(&self.path, self.blocks.seal_all(SMALL_BYTES))?;
+        let extent =
+            Extent { first: self.first(), last: self.extent.last.max(self.blocks.proven()), ..self.extent };
+        self.expected.check(extent).map_err(|lost| BackupError::Incomplete(self.path.clone(), lost))?;
+        self.state.set_extent(&Record::of(&self.path, self.ledger, extent).encode(self.ledger))?;
         drop(self.state);
         at(&self.path, last_run::write(&self.path, self.ledger, self.seen_at, self.checked))
     }
@@ -298,6 +342,12 @@ impl Backup {
     /// If the certificate cannot be read.
     pub fn newest_certificate(&self) -> Result<Option<BlockCertificate>, BackupError> {
         at(&self.path, self.blocks.certificate(self.blocks.proven()))
+    }
+
+    /// Names the verified `handovers` that the blocks to be copied may need. Each is stored before the first
+    /// block of a later epoch, so that an interrupted run leaves no block that the backup cannot prove.
+    pub fn announce_handovers(&mut self, handovers: Vec<Handover>) {
+        self.announced = handovers;
     }
 
     /// Adds the handovers that the backup lacks. Skips a handover if it proves a block above the
@@ -352,6 +402,7 @@ impl Backup {
     /// As [`Backup::finish`].
     pub fn add_checkpoint(&mut self, certificate: BlockCertificate) -> Result<(), BackupError> {
         self.header_of_state(certificate.header, &certificate)?;
+        self.extent.add(&certificate);
         at(&self.path, self.blocks.append_checkpoint(certificate).and_then(|()| self.blocks.sync()))
     }
 

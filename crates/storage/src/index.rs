@@ -63,6 +63,18 @@ pub(crate) fn key_of_entry(topic: &[u8], entry: u64) -> Key {
     key_of(&[&[3], &entry.to_be_bytes(), topic])
 }
 
+pub(crate) fn records_of(entries: &[IndexEntry]) -> Vec<Record> {
+    let mut records = Vec::with_capacity(2 * entries.len());
+    for entry in entries {
+        let place = |operation| (entry.height, entry.index, operation);
+        records.extend([key_of_id(&entry.id.0), key_of_number(&entry.number)].map(|key| (key, place(0))));
+        for (topic, number, operation) in &entry.appended {
+            records.push((key_of_entry(topic, *number), place(*operation)));
+        }
+    }
+    records
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -194,15 +206,7 @@ impl Index {
 
     /// Like [`Index::add_block`], but takes the entries of a block.
     pub fn add_entries(&self, entries: &[IndexEntry]) -> io::Result<()> {
-        let mut records = Vec::with_capacity(2 * entries.len());
-        for entry in entries {
-            let place = |operation| (entry.height, entry.index, operation);
-            records.extend([key_of_id(&entry.id.0), key_of_number(&entry.number)].map(|key| (key, place(0))));
-            for (topic, number, operation) in &entry.appended {
-                records.push((key_of_entry(topic, *number), place(*operation)));
-            }
-        }
-        self.add(records)
+        self.add(records_of(entries))
     }
 
     /// The highest block that the index may lack. It has all stored blocks above that one.

@@ -8,6 +8,8 @@
 //! Nothing in a source is believed without the signatures of the old members, except whose store it
 //! is and that it is complete. Only the list of losses depends on those two claims.
 
+mod aside;
+mod backups;
 mod chain;
 mod end;
 mod epochs;

@@ -30,6 +30,9 @@ const TRANSACTIONS: TableDefinition<'_, &[u8], (u64, u32)> = TableDefinition::ne
 const NUMBERS: TableDefinition<'_, &[u8], (u64, u32)> = TableDefinition::new("numbers");
 const ENTRIES: TableDefinition<'_, (&[u8], u64), (u64, u32, u32)> = TableDefinition::new("topic_entries");
 
+/// The row of [`META`] in which a backup records what it has.
+const EXTENT: &str = "extent";
+
 /// The size of redb's page cache.
 const CACHE_BYTES: usize = 32 << 20;
 
@@ -142,6 +145,18 @@ impl StateFile {
         stored_proof(&self.database)
     }
 
+    /// The row [`EXTENT`].
+    pub(crate) fn extent(&self) -> Result<Option<Vec<u8>>, StateError> {
+        caught(|| stored_extent(&self.database))
+    }
+
+    /// Durably replaces the row [`EXTENT`].
+    pub(crate) fn set_extent(&self, row: &[u8]) -> Result<(), StateError> {
+        let write = self.database.begin_write()?;
+        write.open_table(META)?.insert(EXTENT, row)?;
+        Ok(write.commit()?)
+    }
+
     /// Durably adds entries to the indexes.
     pub(crate) fn add_to_index(&self, mut indexed: Vec<IndexEntry>) -> Result<(), StateError> {
         let write = self.database.begin_write()?;
@@ -215,6 +230,11 @@ fn stored_proof(database: &impl ReadableDatabase) -> Result<Option<StateProof>, 
     let decoded =
         proof.and_then(|proof| quorate_codec::decode::<(Header, BlockCertificate)>(proof.value()).ok());
     Ok(decoded.map(|(header, certificate)| StateProof { header, certificate }))
+}
+
+fn stored_extent(database: &impl ReadableDatabase) -> Result<Option<Vec<u8>>, StateError> {
+    let row = database.begin_read()?.open_table(META)?.get(EXTENT)?;
+    Ok(row.map(|row| row.value().to_vec()))
 }
 
 fn encoded(proof: &StateProof) -> Vec<u8> {

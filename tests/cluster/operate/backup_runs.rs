@@ -10,7 +10,7 @@ use quorate_storage::{BlockStore, RealDisk};
 use quorate_types::{LedgerId, TransactionResult};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use support::harness::{Net, Place, copy, until};
+use support::harness::{Net, Place, copy, until, words};
 use support::scrape::get;
 
 const CREATE: [&str; 5] = ["backup", "create", "copy", "--dir", "node0"];
@@ -110,11 +110,16 @@ fn old_damage_stops_no_backup_and_no_damage_passes_for_whole() {
     assert_eq!(net.json(&CREATE)["height"], height);
     assert_eq!(net.json(&["backup", "verify", "copy", "--replay"])["certified"], height);
 
+    // A new backup begins after a damaged block only once the operator has given that up.
+    let refused = net.fail(&["backup", "create", "new", "--dir", "node0"], 7);
+    assert!(refused["why"].to_string().contains(&format!("block {} is damaged", old["height"])), "{refused}");
+    let advice =
+        refused["fix"][1].as_str().unwrap().split_once("quorate ").unwrap().1.replace("DIR", "node0");
+    let node = start(&net, "node0", &[]);
+    until("the node has found the damage", || net.run(&words(&advice)).status.success());
+    drop(node);
     let new = net.json(&["backup", "create", "new", "--dir", "node0"]);
-    assert!(
-        new["warnings"][0].as_str().unwrap().contains(&format!("block {} is damaged", old["height"])),
-        "{new}"
-    );
+    assert!(new["warnings"][0].as_str().unwrap().contains("given them up"), "{new}");
     let verified = net.json(&["backup", "verify", "new"]);
     assert_eq!(
         (&verified["certified"], verified["pruned"].as_u64()),
@@ -200,4 +205,21 @@ fn a_restore_refuses_forged_blocks_and_states_and_leaves_old_signatures_to_verif
         let why = net.fail(audit, 6)["why"].to_string();
         assert!(why.contains(&format!("block {first}: its certificate does not verify")), "{why}");
     }
+}
+
+#[test]
+fn a_restore_builds_the_index_that_a_backup_lacks() {
+    let place = Place::new();
+    let net = sole_member(&place);
+    net.json(&["topic", "append", "log", "oldest"]);
+    (0..2).for_each(|_| _ = five_blocks(&net, "1"));
+    net.succeed(&["testnet", "down"]);
+    net.succeed(&CREATE);
+    // The next run fills the emptied file with a state, and indexes none of the blocks that it finds.
+    std::fs::write(net.dir().join("copy/state.redb"), "").unwrap();
+    net.succeed(&CREATE);
+    net.succeed(&["node", "set-aside", "--dir", "node0"]);
+    net.succeed(&["backup", "restore", "copy", "--dir", "node0"]);
+    let _restored = start(&net, "node0", &[]);
+    assert!(get(&net.api(0), "/v1/topics/log").contains("oldest"));
 }

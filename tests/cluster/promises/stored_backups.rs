@@ -51,3 +51,16 @@ fn the_backups_of_versions_0_2_to_0_4_open_whole_and_grow() {
         opens_whole_and_grows(commit, 22);
     }
 }
+
+#[test]
+fn a_backup_with_a_record_opens_whole_and_knows_its_end() {
+    opens_whole_and_grows("recorded", 22);
+    let place = Place::new();
+    let net = place.unpacked("backups", "recorded");
+    std::fs::remove_file(net.dir().join("backup/blocks/0000000000000001.places")).unwrap();
+    let file = net.dir().join("backup/blocks/0000000000000001.blk");
+    let file = std::fs::File::options().write(true).open(file).unwrap();
+    file.set_len(file.metadata().unwrap().len() - 1).unwrap();
+    let refused = net.fail(&["backup", "verify", "backup"], 6);
+    assert!(refused["why"].to_string().contains("it had the blocks up to 22"), "{refused}");
+}

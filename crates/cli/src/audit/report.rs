@@ -36,7 +36,7 @@ pub struct Report {
     pub opening: Option<Opening>,
     /// How many topics lack entries, if the inherited entries were compared with a state.
     pub unproven_topics: Option<usize>,
-    /// What the copy lacks, although no pruning has removed it.
+    /// What the copy lacks. That leaves out the blocks that a node has pruned or given up.
     pub warnings: Vec<String>,
     /// How many bytes at the end are not a whole block.
     pub torn_bytes: usize,

@@ -1,10 +1,11 @@
 //! Why a backup cannot be made, or cannot restore a node.
 
+use super::Awaited;
 use crate::ledger_files::{AuditError, LedgerFiles};
 use quorate_client::ClientError;
 use quorate_node::NodeError;
 use quorate_storage::backup::BackupError;
-use quorate_types::{LedgerId, Seq};
+use quorate_types::LedgerId;
 use std::path::PathBuf;
 
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
@@ -19,8 +20,8 @@ pub(crate) enum Error {
     Node(NodeError),
     /// This program cannot use the genesis.
     Genesis(String),
-    /// The node has set its blocks up to this one aside.
-    Repairing(Seq),
+    /// The backup needs blocks that the node has yet to get.
+    OnItsWay(Awaited),
     /// The ledger of the node in this directory differs from what the members signed.
     NotAsSigned(PathBuf, String),
     /// The inherited topic entries cannot be copied.

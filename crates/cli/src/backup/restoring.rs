@@ -41,6 +41,7 @@ pub(crate) fn restore(
     restored.map_err(|error| match error {
         NodeError::Backup(BackupError::Source(FileError::Io(error))) => files.unreadable_blocks(error).into(),
         NodeError::Backup(BackupError::OldEntries(error)) => files.error(Cause::OldEntries(error)).into(),
+        NodeError::Backup(BackupError::Incomplete(_, lost)) => files.error(Cause::Incomplete(lost)).into(),
         NodeError::Backup(
             error @ (BackupError::Source(_)
             | BackupError::Unsigned(_)

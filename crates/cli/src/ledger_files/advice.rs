@@ -81,6 +81,9 @@ impl From<AuditError> for Failure {
                 .why(why)
                 .fix(advice(data, Damage::Handover)),
             Cause::Damaged { .. } => failure.what(invalid).fix(advice(data, Damage::Blocks)),
+            Cause::Incomplete(_) => failure
+                .what(format!("{path} has lost a part of the backup"))
+                .fix(advice(data, Damage::Blocks)),
             Cause::NotAsSigned { .. } => failure.what(invalid).fix(advice(data, Damage::Content)),
             Cause::Genesis(why) => unusable(why),
             Cause::UnknownRules(_) => {

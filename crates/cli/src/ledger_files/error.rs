@@ -48,6 +48,9 @@ pub enum Cause {
     /// Blocks are missing, or fail their checksums.
     #[error("{why}; the blocks up to {good} are good")]
     Damaged { good: u64, why: String },
+    /// A backup has less than its last run left in it.
+    #[error("{0}")]
+    Incomplete(String),
     /// The files are intact, but their content is not what the members signed.
     #[error("{why}; the blocks up to {good} are good")]
     NotAsSigned { good: u64, why: String },
@@ -59,7 +62,7 @@ pub enum Cause {
     UnknownRules(String),
     /// A replay lacks the blocks up to this one.
     #[error(
-        "its blocks up to {0} were removed: retain-days or retain-blocks is set, or the replica has fetched a state"
+        "it lacks the blocks up to {0}: retain-days or retain-blocks is set, or the replica has fetched a state"
     )]
     Pruned(u64),
     /// A replay cannot pass the reopening at this block.

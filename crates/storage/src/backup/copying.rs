@@ -1,6 +1,6 @@
 //! Adds a node's new blocks to a backup. No block enters before its proof has been checked.
 
-use super::{Backup, BackupError, at};
+use super::{Backup, BackupError, Extent, at};
 use crate::blocks::following::{Following, Stop};
 use crate::blocks::{Entry, KeptBlocks, read_base};
 use crate::disk::{Disk, Suffixed};
@@ -26,7 +26,7 @@ impl Backup {
     /// low, the caller can try again once the node has written more.
     ///
     /// # Errors
-    /// If a file cannot be read or written. Also if the next block that the backup needs is removed,
+    /// If a file cannot be read or written. Also if the next block that the backup needs is missing,
     /// damaged, or not that of the backup's ledger. The backup keeps the blocks before it.
     pub fn copy_blocks<D: Disk>(
         &mut self,
@@ -36,9 +36,6 @@ impl Backup {
         mut see: impl FnMut(u64),
     ) -> Result<Seq, BackupError> {
         match read_base(source, self.ledger) {
-            Ok(Some(base)) if self.tip() == Seq::ZERO => {
-                self.begin_after(base.header, base.certificate, check)?
-            }
             Ok(Some(base)) if base.first() > self.tip().next() => {
                 return Err(BackupError::Gap { tip: self.tip(), first: base.first() });
             }
@@ -73,34 +70,40 @@ impl Backup {
         }
     }
 
-    /// Lets a backup without a state begin anew, at the first certified block after the damaged block
-    /// `hole`. `state` is the header and certificate of the state that the backup will get, which must not
-    /// be below `hole`. The blocks that were copied so far are set aside, for a reopening.
+    /// The first certified block of `source` from the damaged block `hole` on. `state` is the header and
+    /// certificate of the source's state, which must not be below `hole`.
     ///
     /// # Errors
-    /// If a file cannot be read or written, or the certificate fails `check`.
-    pub fn skip_hole<D: Disk>(
-        &mut self,
+    /// If a file cannot be read.
+    pub fn first_after_hole<D: Disk>(
+        &self,
         (source, hole): (&D, Seq),
         state: (Header, BlockCertificate),
-        check: CertificateCheck<'_>,
-    ) -> Result<(), BackupError> {
+    ) -> Result<(Header, BlockCertificate), BackupError> {
         let anchor = Some((state.0.height, header_hash(&state.0)));
         let found = KeptBlocks::with_suffixes(Suffixed(source, ""), self.ledger, anchor, vec![String::new()])
             .and_then(|blocks| blocks.next_certified(hole))
             .map_err(|error| BackupError::Source(error.into()))?;
-        let (header, certificate) = found.filter(|found| found.0.height < state.0.height).unwrap_or(state);
-        self.begin_after(header, certificate, check)
+        Ok(found.filter(|found| found.0.height < state.0.height).unwrap_or(state))
     }
 
-    fn begin_after(
+    /// Lets a backup that has no block, or no state, begin after `header`. The blocks that were copied so far
+    /// are set aside, for a reopening.
+    ///
+    /// # Errors
+    /// If the disk fails, or the certificate fails `check`.
+    ///
+    /// # Panics
+    /// If `header` is not above the backup's last block.
+    pub fn begin_after(
         &mut self,
-        header: Header,
-        certificate: BlockCertificate,
+        (header, certificate): (Header, BlockCertificate),
         check: CertificateCheck<'_>,
     ) -> Result<(), BackupError> {
         check_proof(&header, &certificate, check)?;
-        at(&self.path, self.blocks.keep_all().and_then(|()| self.blocks.restart_after(header, certificate)))
+        at(&self.path, self.blocks.keep_all().and_then(|()| self.blocks.restart_after(header, certificate)))?;
+        self.extent = Extent::after(self.blocks.base());
+        Ok(())
     }
 
     /// Moves entries from `pending` into the backup: those up to the highest certificate among them, or
@@ -147,10 +150,17 @@ impl Backup {
         for (entry, position) in entries {
             match entry {
                 Entry::Block(stored) => {
+                    let epoch = stored.block.header.epoch;
+                    let due = Vec::from_iter(self.announced.extract_if(.., |it| it.header.epoch < epoch));
+                    if !due.is_empty() {
+                        at(&self.path, self.blocks.sync())?;
+                        self.keep_handovers(&due)?;
+                    }
                     at(&self.path, self.blocks.append(stored))?;
                     self.seen_at = position;
                 }
                 Entry::Certificate(certificate) if at(&self.path, self.blocks.lacks(&certificate))? => {
+                    self.extent.add(&certificate);
                     at(&self.path, self.blocks.append_certificate(certificate))?;
                 }
                 Entry::Certificate(_) => {}

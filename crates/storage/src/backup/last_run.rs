@@ -13,7 +13,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-const NAME: &str = "last-run";
+pub(super) const NAME: &str = "last-run";
 /// A bad sector changes no time of a file. So after a week, a run checks the whole backup again.
 const MAX_AGE_SECONDS: u64 = 7 * 24 * 3_600;
 

@@ -1,7 +1,8 @@
 //! Makes a node's data directory from a backup (D10).
 
 use super::copying::check_proof;
-use super::{BackupError, CertificateCheck, STATE_FILE, at, lock_for_reading};
+use super::index_sum::IndexSum;
+use super::{BackupError, CertificateCheck, Expected, Extent, STATE_FILE, at, blocks_in, lock_for_reading};
 use crate::blocks::{BlockStore, CopyError, Entry, StoredBlock, read_base};
 use crate::directory::{create_folder, has_state_store};
 use crate::disk::RealDisk;
@@ -26,6 +27,8 @@ use std::path::Path;
 /// gets only that certificate, and those from which the node starts. `see` gets each block, and the
 /// number of bytes read so far. The caller must verify the handovers, and the root of the state.
 ///
+/// Also derives the index from the blocks. The node gets the backup's own only if that is the same.
+///
 /// The backup may have passed through other storage, which drops empty folders, changes modes and
 /// adds files of its own. It may also be a copy of a node's data directory.
 ///
@@ -35,8 +38,8 @@ use std::path::Path;
 /// had lost a newer checkpoint, and would refuse to start.
 ///
 /// # Errors
-/// If the backup has no state with a proof, is damaged, or is not what the members signed. Also if
-/// another process is writing to the backup, or the disk fails. The caller must then discard `data`.
+/// If the backup has no state with a proof, is damaged or incomplete, or is not what the members signed.
+/// Also if another process is writing to the backup, or the disk fails. The caller must then discard `data`.
 pub fn restore(
     backup: &Path,
     data: &Path,
@@ -64,9 +67,7 @@ pub fn restore(
         }
         _ => return Err(BackupError::NoCheckpoint),
     };
-    // Without a folder of their own, the block files are beside the state, if there are any.
-    let folder =
-        Some(backup.join("blocks")).filter(|path| path.is_dir()).unwrap_or_else(|| backup.to_owned());
+    let (expected, folder) = (at(backup, Expected::read(backup, ledger, data))?, blocks_in(backup));
     let (source, copies) = (at(&folder, RealDisk::open(&folder))?, data.join("blocks"));
     let mut blocks = at(&copies, RealDisk::open(&copies).and_then(|disk| BlockStore::open(disk, ledger)))?;
     if let Some(base) = read_base(&source, ledger).map_err(|error| BackupError::Source(error.into()))? {
@@ -77,11 +78,18 @@ pub fn restore(
         at(&copies, blocks.restart_after(base.header, base.certificate))?;
     }
     let mut highest = Highest { of_any_kind: of_state.clone(), checkpoint: of_state };
+    let (mut extent, mut index) = (Extent::after(blocks.base()), IndexSum::up_to(height));
     // A replica stores no certificate that is further behind its last block (M8).
     let late = window.saturating_add(limits::RECENT_BLOCKS as u64);
     let copied = blocks.copy_from(&source, (height, late), |entry, read| match entry {
-        Entry::Block(stored) => see(&stored, read),
-        Entry::Certificate(certificate) => highest.add(certificate),
+        Entry::Block(stored) => {
+            index.add(&stored);
+            see(&stored, read);
+        }
+        Entry::Certificate(certificate) => {
+            extent.add(&certificate);
+            highest.add(certificate);
+        }
     });
     copied.map_err(|error| match error {
         CopyError::Source(error) => BackupError::Source(error),
@@ -93,6 +101,9 @@ pub fn restore(
     }
     if at(&copies, blocks.header(height))?.is_some_and(|header| header_hash(&header) != hash) {
         return Err(BackupError::OtherState(height));
+    }
+    if let Some(expected) = expected {
+        expected.check(extent).map_err(|lost| BackupError::Incomplete(backup.to_owned(), lost))?;
     }
     let Highest { of_any_kind: newest, checkpoint } = highest;
     for certificate in newest.iter().chain(&checkpoint) {
@@ -109,7 +120,11 @@ pub fn restore(
     let (from, to) = (backup.join(STATE_FILE), data.join(STATE_FILE));
     if from.exists() && !has_state_store(backup) {
         copy_file(&from, &to)?;
-    } else {
+        if !index.is_in(&to)? {
+            at(&to, std::fs::remove_file(&to))?;
+        }
+    }
+    if !to.exists() {
         let proven = at(&copies, RealDisk::open(&copies))?;
         at(&to, fill_state_file(&StateFile::open(&to)?, &state, &proven, ledger))?;
     }

@@ -87,6 +87,9 @@ fn log_of(directory: &DataDirectory, ledger: LedgerId) -> Vec<Record> {
 
 fn copied(path: &Path, source: &SimulatedDisk, upto: u64) -> Result<Backup, BackupError> {
     let mut backup = Backup::open(path, LEDGER)?;
+    if let Some(base) = read_base(source, LEDGER).unwrap().filter(|_| backup.tip() == Seq::ZERO) {
+        backup.begin_after((base.header, base.certificate), &mut |_| Ok(()))?;
+    }
     backup.copy_blocks(source, Seq::ZERO..=Seq::new(upto), &mut |_| Ok(()), |_| {})?;
     Ok(backup)
 }
@@ -178,7 +181,10 @@ fn a_backup_made_after_a_change_of_members_continues_in_the_new_epoch() {
         },
         next: next(after),
     };
-    let mut backup = copied(&path, &disk, 12).unwrap();
+    let mut backup = Backup::open(&path, LEDGER).unwrap();
+    backup.announce_handovers(vec![handover(0, 10), handover(1, 20)]);
+    backup.copy_blocks(&disk, Seq::ZERO..=Seq::new(12), &mut |_| Ok(()), |_| {}).unwrap();
+    assert!(backup.handovers.get(Epoch::ZERO).unwrap().is_some(), "a run may be interrupted here");
     backup.keep_handovers(&[handover(0, 10), handover(1, 20)]).unwrap();
     finish(backup, state(8)).unwrap();
     let (height, opened) = restored(&path, &place.path().join("data"), LEDGER, 8);
@@ -420,4 +426,39 @@ fn an_old_check_of_the_backup_expires() {
     assert_eq!([copies_large_state(), copies_large_state()], [true, false]);
     distrust(place.path());
     assert!(copies_large_state());
+}
+
+#[test]
+fn d10_a_restore_takes_no_false_record_from_the_index() {
+    let place = tempfile::tempdir().unwrap();
+    let (path, data) = (place.path().join("copy"), place.path().join("data"));
+    let backup = copied(&path, &source(9).0, 9).unwrap();
+    let (height, id) = (Seq::new(3), quorate_types::TransactionId([5; 32]));
+    let appended = vec![(b"topic".to_vec(), 0, 0)];
+    let forged = crate::index::IndexEntry { height, index: 0, id, number: vec![1], appended };
+    backup.state.add_to_index(vec![forged]).unwrap();
+    finish(backup, state(8)).unwrap();
+    restored(&path, &data, LEDGER, 8);
+    assert_eq!(
+        crate::state_file::FileReader::open(&data.join(STATE_FILE)).unwrap().counts().unwrap(),
+        (1, 0)
+    );
+}
+
+/// Without that certificate, a restore would stop a window above the state.
+#[test]
+fn d10_a_backup_misses_the_certificate_of_its_last_checkpoint() {
+    let place = tempfile::tempdir().unwrap();
+    let (path, file) = (place.path().join("copy"), place.path().join("copy/blocks/0000000000000001.blk"));
+    finish(copied(&path, &source(20).0, 20).unwrap(), state(8)).unwrap();
+    let without = std::fs::read(&file).unwrap();
+    let mut backup = Backup::open(&path, LEDGER).unwrap();
+    backup.add_checkpoint(certificate(16, CertificateKind::Checkpoint)).unwrap();
+    backup.close().unwrap();
+    assert_eq!(restored(&path, &place.path().join("whole"), LEDGER, 8).0, Seq::new(20));
+    std::fs::write(&file, without).unwrap();
+    std::fs::create_dir_all(place.path().join("data/blocks")).unwrap();
+    let refused = restore_signed(&path, &place.path().join("data"), (LEDGER, 8));
+    assert!(matches!(refused, Err(BackupError::Incomplete(..))), "{refused:?}");
+    assert!(matches!(Backup::open(&path, LEDGER), Err(BackupError::Incomplete(..))));
 }

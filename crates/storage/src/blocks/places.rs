@@ -83,20 +83,25 @@ impl Head {
         self.first.plus(self.count as u64).previous()
     }
 
-    /// Reads the `Head` from the `*.places` file that belongs to block file number `file`. Returns
-    /// `None` if the head is unreadable or does not match the block file's length. In that case the
-    /// caller must scan the block file instead.
-    pub(super) fn read<D: Disk>(disk: &D, ledger: LedgerId, file: u64) -> Option<Self> {
+    /// Like [`Head::read`], whatever has become of the block file.
+    fn read_alone<D: Disk>(disk: &D, ledger: LedgerId, file: u64) -> Option<Self> {
         let payload = read_frame(disk, ledger, file, 0, HEAD_BYTES).ok()?;
         let number = |at: usize| Some(u64::from_be_bytes(*payload.get(at * 8..)?.first_chunk()?));
         let size = |at| usize::try_from(number(at)?).ok();
-        let head = Self {
+        Some(Self {
             first: Seq::new(number(0)?),
             count: size(1)?,
             end: Position { file, offset: size(2)? },
             proven: Seq::new(number(3)?),
             reach: Position { file: number(4)?, offset: size(5)? },
-        };
+        })
+    }
+
+    /// Reads the `Head` from the `*.places` file that belongs to block file number `file`. Returns
+    /// `None` if the head is unreadable or does not match the block file's length. In that case the
+    /// caller must scan the block file instead.
+    pub(super) fn read<D: Disk>(disk: &D, ledger: LedgerId, file: u64) -> Option<Self> {
+        let head = Self::read_alone(disk, ledger, file)?;
         // An unreadable sector says nothing against the head.
         let reaches = |length, expected| match reader::reaches(disk, &super::name_of(file), length) {
             Ok(reaches) => reaches == expected,
@@ -174,6 +179,13 @@ impl Head {
         let wanted = payload.chunks(BlockLocation::BYTES).skip(at % GROUP_BLOCKS);
         wanted.map(|bytes| BlockLocation::decode(bytes).ok_or_else(damaged)).collect()
     }
+}
+
+/// The highest block whose certificate a `*.places` file names, even if the block file is gone, or else zero.
+pub(crate) fn last_sealed_proof<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Seq> {
+    let names = disk.list()?;
+    let heads = names.iter().rev().filter_map(|name| Head::read_alone(disk, ledger, number_of(name)?));
+    Ok(heads.map(|head| head.proven).find(|proven| *proven > Seq::ZERO).unwrap_or_default())
 }
 
 /// Durably removes each `*.places` or `*.places.new` file whose number satisfies `unwanted`.

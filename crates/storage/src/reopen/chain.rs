@@ -9,6 +9,7 @@ use crate::disk::Unchanged;
 use quorate_crypto::{HashedBatch, header_hash, null_batch_digest};
 use quorate_types::{Block, BlockCertificate, CertifiedBlock, Digest, Header, Seq};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// What a source holds at one height. It is not verified.
@@ -19,7 +20,7 @@ pub(super) struct Held {
     pub(super) header: Header,
     /// The batch that the header names, if the source has it. The inner `None` is the null batch.
     pub(super) batch: Option<Option<Arc<HashedBatch>>>,
-    /// Whether the block is in the source's block files, with its results.
+    /// Whether the block is in block files that the source's archive serves, with its results.
     pub(super) is_stored: bool,
 }
 
@@ -30,6 +31,8 @@ pub(super) struct Chain<'a> {
     pub(super) surveys: Vec<Option<Survey<Unchanged>>>,
     /// The blocks that sources have set aside (D9), with the index of their source.
     pub(super) kept: BTreeMap<usize, KeptBlocks<Unchanged>>,
+    /// For each source, the runs among those blocks that its node takes back.
+    usable: BTreeMap<usize, Vec<RangeInclusive<Seq>>>,
     /// The headers and certificates outside the block files, with the index of their source.
     headers: BTreeMap<Seq, Vec<(usize, Header)>>,
     fetched: BTreeMap<Seq, Vec<(usize, Block)>>,
@@ -46,9 +49,19 @@ impl<'a> Chain<'a> {
         flaws: &'a Flaws<'a>,
         surveys: Vec<Option<Survey<Unchanged>>>,
     ) -> Result<Self, ReopenError> {
-        let (kept, headers, fetched, certificates, linked) = Default::default();
-        let mut chain =
-            Self { epochs, flaws, surveys, kept, headers, fetched, certificates, highest: Seq::ZERO, linked };
+        let (kept, usable, headers, fetched, certificates, linked) = Default::default();
+        let mut chain = Self {
+            epochs,
+            flaws,
+            surveys,
+            kept,
+            usable,
+            headers,
+            fetched,
+            certificates,
+            highest: Seq::ZERO,
+            linked,
+        };
         for (at, handover) in std::mem::take(&mut chain.epochs.handovers) {
             chain.add_proof(at, handover.header, handover.certificate);
         }
@@ -61,7 +74,13 @@ impl<'a> Chain<'a> {
         Ok(chain)
     }
 
-    pub(super) fn add_kept(&mut self, at: usize, kept: KeptBlocks<Unchanged>) {
+    pub(super) fn add_kept(
+        &mut self,
+        at: usize,
+        kept: KeptBlocks<Unchanged>,
+        usable: Vec<RangeInclusive<Seq>>,
+    ) {
+        self.usable.insert(at, usable);
         self.highest = self.highest.max(kept.extent().map_or(Seq::ZERO, |(_, last)| last));
         self.kept.insert(at, kept);
     }
@@ -94,6 +113,20 @@ impl<'a> Chain<'a> {
         Ok(stored.max(other.map(|(height, _)| *height)))
     }
 
+    /// The lowest block from which the source `at` stores every block up to `height`. It is above `height` if the
+    /// source lacks that block.
+    pub(super) fn stored_from(&self, at: usize, height: Seq) -> Seq {
+        let runs = self.surveys[at]
+            .iter()
+            .flat_map(|survey| &survey.runs)
+            .chain(self.usable.get(&at).into_iter().flatten());
+        let mut from = height.next();
+        while let Some(run) = runs.clone().find(|run| *run.start() < from && from <= run.end().next()) {
+            from = *run.start();
+        }
+        from
+    }
+
     /// The headers of all sources at `height`, those from block files first.
     pub(super) fn held(&self, height: Seq) -> Result<Vec<Held>, ReopenError> {
         let mut held = Vec::new();
@@ -115,7 +148,8 @@ impl<'a> Chain<'a> {
         for (at, kept) in &self.kept {
             if let Some(stored) = self.flaws.unless_damaged(*at, "the blocks", kept.block(height))?.flatten()
             {
-                add(*at, stored.block.header.clone(), Some(hashed(&stored.block)), false);
+                let is_usable = self.usable[at].iter().any(|run| run.contains(&height));
+                add(*at, stored.block.header.clone(), Some(hashed(&stored.block)), is_usable);
             }
         }
         for (at, block) in self.fetched.get(&height).into_iter().flatten() {

@@ -7,7 +7,8 @@ use super::logs::{Choice, Logs};
 use super::loss::{self, Loss, Witness};
 use super::source::{Flaws, Source, StateAt};
 use super::start::{self, Offer, Start};
-use super::stranded;
+use super::{aside, backups, stranded};
+use crate::backup::doubt_about_end;
 use crate::blocks::{KeptBlocks, StoredBlock, Survey};
 use crate::disk::Unchanged;
 use crate::migration::Progress;
@@ -86,7 +87,7 @@ pub struct End {
     /// The damage that the search came across.
     pub flaws: Vec<Flaw>,
     /// A sentence for each log that ends as after an interrupted write. That is neither damage nor a
-    /// loss, but a log that has lost its last records can look the same.
+    /// loss, but a log that has lost its last records can look the same. Likewise for the end of a backup.
     pub cautions: Vec<String>,
 }
 
@@ -128,7 +129,11 @@ pub fn find_end(
     let flaws = flaws.all();
     let stranded = stranded::above(&mut finder.chain, run.header.height);
     let Run { header, machine, later, .. } = run;
-    let (state, cautions) = (machine.shared_state(), finder.logs.cautions);
+    let doubts = Vec::from_iter(sources.iter().enumerate().filter_map(|(at, source)| {
+        let doubt = doubt_about_end(source.path(), finder.executed(at))?;
+        Some(format!("{}: {doubt}", source.path().display()))
+    }));
+    let (state, cautions) = (machine.shared_state(), [finder.logs.cautions, doubts].concat());
     Ok(End { header, state, certified, later, stranded, losses, counted, flaws, cautions })
 }
 
@@ -153,6 +158,12 @@ struct Run {
     first_open: Epoch,
     /// For each source, the first height at which it has another block.
     differs: BTreeMap<usize, Seq>,
+}
+
+/// The highest block that a source stores, or whose state it has.
+fn executed_in(survey: Option<&Survey<Unchanged>>, offer: Option<&Offer>) -> Seq {
+    let tip = survey.map_or(Seq::ZERO, Survey::tip);
+    offer.map_or(tip, |offer| offer.height.max(tip))
 }
 
 impl<'a> Finder<'a> {
@@ -194,8 +205,13 @@ impl<'a> Finder<'a> {
                 ledger,
                 stable.map(|(_, it)| (it.height, it.header)),
             );
-            if let Some(kept) = flaws.unless_damaged(at, "the blocks", kept)? {
-                chain.add_kept(at, kept);
+            let executed = executed_in(chain.surveys[at].as_ref(), offers[at].as_ref());
+            let reach = (executed, logs.outlines[at].stable_checkpoint);
+            let kept = kept.and_then(|kept| {
+                Ok((kept, aside::usable_runs(&Unchanged(folder.by_name()), ledger, reach)?))
+            });
+            if let Some((kept, usable)) = flaws.unless_damaged(at, "the blocks", kept)? {
+                chain.add_kept(at, kept, usable);
             }
         }
         logs.certificates.drain(..).for_each(|(at, certificate)| chain.add_certificate(at, certificate));
@@ -209,10 +225,8 @@ impl<'a> Finder<'a> {
         (0..sources.len()).try_for_each(|at| finder.check_parts(at)).map(|()| finder)
     }
 
-    /// The highest block that the source `at` stores, or whose state it has.
     fn executed(&self, at: usize) -> Seq {
-        let tip = self.chain.surveys[at].as_ref().map_or(Seq::ZERO, Survey::tip);
-        self.offers[at].as_ref().map_or(tip, |offer| offer.height.max(tip))
+        executed_in(self.chain.surveys[at].as_ref(), self.offers[at].as_ref())
     }
 
     /// Compares the log, the blocks and the state of the source `at`, as a node does at its start.
@@ -222,6 +236,8 @@ impl<'a> Finder<'a> {
         if source.store().is_none() && log.is_empty && executed == Seq::ZERO && self.offers[at].is_none() {
             return Err(ReopenError::Unreadable(source.path().to_owned()));
         }
+        let is_interrupted =
+            backups::check((at, source), survey, (self.flaws, &self.search.scratch.folder()))?;
         // Blocks above the local checkpoint were not synced, so a power cut may have torn them.
         let synced = if source.store().is_some() { log.local_checkpoint } else { executed };
         let missing = survey.map_or(Seq::new(1), Survey::first_missing);
@@ -230,7 +246,7 @@ impl<'a> Finder<'a> {
         } else if missing <= synced {
             self.flaws.note(at, format!("block {missing} is missing or cannot be read"));
         } else if let Some(file) =
-            survey.and_then(|survey| survey.torn.as_ref()).filter(|_| source.log.is_none())
+            survey.and_then(|survey| survey.torn.as_ref()).filter(|_| source.log.is_none() && !is_interrupted)
         {
             self.flaws.note(at, format!("the end of {file} cannot be read"));
         }
@@ -331,7 +347,7 @@ impl<'a> Finder<'a> {
             if proven.is_some() {
                 (sure, run.first_open) = (None, run.machine.epoch());
             }
-            if certified.is_some_and(|held| held.is_stored) {
+            if held.iter().any(|held| Some(held.hash) == proven && held.is_stored) {
                 run.stored = height;
             } else {
                 run.later.push(StoredBlock { block: block.block(), results: block.results.clone() });
@@ -356,11 +372,8 @@ impl<'a> Finder<'a> {
         let held = self.chain.held(height)?;
         let proven = self.chain.proven(height, &held)?;
         let first_of = |held: &Held| {
-            let runs = self.chain.surveys[held.at].iter().flat_map(|survey| &survey.runs);
-            let run =
-                runs.filter(|run| held.is_stored && run.contains(&height)).map(|run| *run.start()).min();
             (
-                run.unwrap_or(height.next()),
+                if held.is_stored { self.chain.stored_from(held.at, height) } else { height.next() },
                 self.offers[held.at].as_ref().is_none_or(|offer| offer.height < height),
             )
         };

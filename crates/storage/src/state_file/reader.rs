@@ -1,7 +1,9 @@
 //! Read-only access to a state file.
 
 use super::buckets::Buckets;
-use super::{ENTRIES, LEAVES, NUMBERS, StateError, TRANSACTIONS, caught, stored_position, stored_proof};
+use super::{
+    ENTRIES, LEAVES, NUMBERS, StateError, TRANSACTIONS, caught, stored_extent, stored_position, stored_proof,
+};
 use crate::index::{Record, key_of_entry, key_of_id, key_of_number};
 use quorate_crypto::sha256;
 use quorate_crypto::sparse::key_hash;
@@ -36,6 +38,18 @@ impl FileReader {
 
     pub(crate) fn proof(&self) -> Result<Option<StateProof>, StateError> {
         caught(|| stored_proof(&self.database))
+    }
+
+    pub(crate) fn extent(&self) -> Result<Option<Vec<u8>>, StateError> {
+        caught(|| stored_extent(&self.database))
+    }
+
+    /// The highest block of which the index has a transaction, or else zero.
+    pub(crate) fn last_indexed(&self) -> Result<Seq, StateError> {
+        caught(|| {
+            let table = self.database.begin_read()?.open_table(TRANSACTIONS)?;
+            table.iter()?.try_fold(Seq::ZERO, |last, row| Ok(last.max(Seq::new(row?.1.value().0))))
+        })
     }
 
     /// The number of keys, and the number of index records.

@@ -18,9 +18,10 @@ use documents::{BACKUP_CREATE, BACKUP_RESTORE, BackedUp, NODE_SET_ASIDE, Restore
 use gateways::Near;
 use quorate_client::ErrorCode;
 use quorate_crypto::header_hash;
-use quorate_ledger::reopen::is_opening;
 use quorate_node::{FileConfig, Keys, NodeError};
-use quorate_storage::backup::{distrust, lock_for_reading};
+use quorate_proof::TrustRoot;
+use quorate_storage::backup::{distrust, doubt_about_end, lock_for_reading};
+use quorate_storage::blocks::Absence;
 use quorate_storage::directory::{self, DataDirectory, DirectoryError};
 use quorate_storage::reopened;
 use quorate_types::Seq;
@@ -31,7 +32,8 @@ use std::time::Instant;
 pub(crate) enum Command {
     /// Copy a node's ledger to a directory, or add new blocks to an earlier copy
     ///
-    /// The node may be running.
+    /// The node may be running. If it has yet to fetch or mend blocks that the backup needs, the command
+    /// waits for them up to --timeout, and then fails.
     Create {
         /// Directory of the backup
         out: PathBuf,
@@ -69,7 +71,8 @@ pub(crate) enum Command {
 pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Result {
     let started = Instant::now();
     let config = load_config(file)?;
-    let files = LedgerFiles::find(&config.node.dir)?;
+    let mut files = LedgerFiles::find(&config.node.dir)?;
+    files.retention = Some(config.storage.retention());
     let trust = files.follow(read_genesis(&config.node.genesis)?)?;
     let mut bar = None;
     let mut show = |copying| match copying {
@@ -78,13 +81,9 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
         Copying::Ends => bar.take().iter().for_each(Progress::finish),
     };
     let near = Near { context, config: &config };
-    let report = backup::create((&files, trust.clone()), out, &near, &mut show).await?;
-    let base = files.base(&trust).ok().flatten();
-    let is_cut = base.as_ref().is_some_and(|base| !is_opening(&base.header, trust.genesis()));
-    let is_short = config.storage.retention().least_blocks().is_none_or(|least| report.new < least);
-    let node_has_older = base.map_or(Seq::new(1), |base| base.first()) < report.first;
-    let began_late = node_has_older || (is_cut && is_short && report.had == Seq::ZERO);
-    let (Report { height, new, newest, .. }, warnings) = (&report, warnings(&report, began_late));
+    let report =
+        backup::create((&files, trust.clone()), out, (&near, context.global.timeout), &mut show).await?;
+    let (Report { height, new, newest, .. }, warnings) = (&report, warnings(&report, (&files, &trust)));
     let missing = newest.get().saturating_sub(height.get());
     let document = BACKUP_CREATE.of(&BackedUp {
         backup: out.display().to_string(),
@@ -113,8 +112,8 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     Ok(())
 }
 
-/// `began_late` says that the node has older blocks than the backup, or is meant to.
-fn warnings(report: &Report, began_late: bool) -> Vec<String> {
+/// Says what the backup lacks, unless the retention of the node in `files` does without it too.
+fn warnings(report: &Report, (files, trust): (&LedgerFiles, &TrustRoot)) -> Vec<String> {
     let entries = report.lacks_old_entries.then(|| {
         format!(
             "the backup lacks the topic entries from before the reopening, because this node has no {}. To \
@@ -122,20 +121,21 @@ fn warnings(report: &Report, began_late: bool) -> Vec<String> {
             reopened::NAME
         )
     });
-    let blocks = report.skipped.map(|hole| {
-        format!(
-            "the backup lacks the blocks below {}, with their receipts and topic entries, because the \
-             node's block {hole} is damaged. Keep your older backups",
-            report.first
-        )
+    let (first, of_node) =
+        (report.first, files.base(trust).ok().flatten().map_or(Seq::new(1), |base| base.first()));
+    let unwanted = (first > Seq::new(1) && of_node <= first).then(|| files.unwanted(trust).ok()).flatten();
+    let why = match unwanted.map(|unwanted| unwanted.absence(first.previous())) {
+        Some(Absence::OnItsWay) => {
+            Some("The node keeps such blocks, but no run adds them: create a new backup in another directory")
+        }
+        Some(Absence::GivenUp) if report.had < first => {
+            Some("The node's operator has given them up, so keep your older backups")
+        }
+        _ => None,
+    };
+    let blocks = why.map(|why| {
+        format!("the backup lacks the blocks below {first}, with their receipts and topic entries. {why}")
     });
-    let blocks = blocks.or((began_late && report.first > Seq::new(1)).then(|| {
-        format!(
-            "the backup lacks the blocks below {}, with their receipts and topic entries, because the node \
-             lacked them when the backup began. Keep your older backups, and make a new one once `quorate status` shows no gap",
-            report.first
-        )
-    }));
     entries.into_iter().chain(blocks).collect()
 }
 
@@ -167,7 +167,8 @@ pub(crate) fn restore(context: &Context, backup: &Path, file: &NodeFile) -> Resu
     let progress = Progress::bytes(context.output, files.bytes());
     let restored = backup::restore(&config, (&files, &trust), &|read| progress.at(read));
     progress.finish();
-    let ((store, height), warnings) = (restored?, files.lacks(&trust));
+    let ((store, height), mut warnings) = (restored?, files.lacks(&trust));
+    warnings.extend(doubt_about_end(&files.data, height));
     let dir = config.node.dir.display().to_string();
     let document = BACKUP_RESTORE.of(&Restored {
         dir: dir.clone(),

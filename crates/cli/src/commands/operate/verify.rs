@@ -13,6 +13,8 @@ use crate::schema::{Document, Hash, Schema};
 use clap::{Args, Subcommand};
 use quorate_crypto::public_key_to_text;
 use quorate_proof::TrustRoot;
+use quorate_storage::backup::is_backup;
+use quorate_storage::blocks::Absence;
 use quorate_storage::reopened::NAME;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -60,7 +62,7 @@ pub(crate) fn run(context: &Context, command: &Verify) -> Result {
     let trust = files.follow(context.trust()?)?;
     let started = Instant::now();
     let report = audit(context, &trust, &files, Options { replay: command.replay, jobs: command.jobs })?;
-    print(context, &trust, &report, started.elapsed());
+    print(context, (&files, &trust), &report, started.elapsed());
     Ok(())
 }
 
@@ -92,7 +94,7 @@ fn opening_note(opening: &Opening) -> String {
     format!("note: the ledger was reopened at block {}; {rest}", opening.height)
 }
 
-fn print(context: &Context, trust: &TrustRoot, report: &Report, took: Duration) {
+fn print(context: &Context, (files, trust): (&LedgerFiles, &TrustRoot), report: &Report, took: Duration) {
     let (height, certified, removed) = (report.blocks, report.certified, &report.removed_clients);
     let found = VERIFY.of(&Verified {
         valid: true,
@@ -117,18 +119,27 @@ fn print(context: &Context, trust: &TrustRoot, report: &Report, took: Duration) 
     if let Some(opening) = &report.opening {
         context.output.note(opening_note(opening));
     }
-    if report.pruned > report.opening.as_ref().map_or(0, |opening| opening.height) {
-        context.output.note(format!(
-            "note: the blocks up to {} were removed; the certificate of the last removed block is \
-                 valid",
+    match files.absence(trust) {
+        Some(Absence::Pruned) => context.output.note(format!(
+            "note: the blocks up to {} were removed; the certificate of the last removed block is valid",
             report.pruned
-        ));
+        )),
+        Some(Absence::GivenUp) => {
+            context
+                .output
+                .note(format!("note: the node's operator has given up the blocks up to {}", report.pruned));
+        }
+        Some(Absence::OnItsWay) | None => {}
     }
     if report.torn_bytes > 0 {
-        let torn = report.torn_bytes;
-        context.output.note(format!(
-            "note: the last {torn} bytes are not a whole block; a node removes them when it starts"
-        ));
+        let remedy = if is_backup(&files.data) {
+            "the next run removes them"
+        } else {
+            "a node removes them when it starts"
+        };
+        context
+            .output
+            .note(format!("note: the last {} bytes are not a whole block; {remedy}", report.torn_bytes));
     }
     if certified < height {
         let (first, count) = (certified + 1, height - certified);

@@ -45,6 +45,29 @@ fn the_source_that_reaches_back_furthest_is_named() {
 }
 
 #[test]
+fn blocks_that_are_set_aside_count_as_stored_if_their_node_can_execute_them() {
+    let old = Ledger::of(4);
+    let without_state = |holds: &Holds| {
+        let source = old.sealed(0, holds);
+        crate::blocks::set_aside(&mut crate::RealDisk::open(&source.join("blocks")).unwrap()).unwrap();
+        std::fs::remove_file(source.join("state/checkpoint")).unwrap();
+        source
+    };
+    let whole = without_state(&Holds::certified(14));
+    let end = old.end(&[&whole]).unwrap();
+    assert_eq!(
+        (&end.header, later(&end)),
+        (&old.header(14), vec![13, 14]),
+        "an archive stops at its checkpoint"
+    );
+    let certified = end.certified.unwrap();
+    assert_eq!((certified.first.get(), certified.height.get(), certified.source), (1, 12, whole));
+
+    let pruned = without_state(&Holds { is_pruned: true, ..Holds::certified(12) });
+    assert_eq!(later(&old.end(&[&pruned, &old.backup(11)]).unwrap()), [12]);
+}
+
+#[test]
 fn a_damaged_store_does_not_count_and_the_rest_of_it_is_used() {
     let old = Ledger::of(4);
     let holds = Holds::certified(10).with(old.prepared(0, 12, 0)).with(old.prepared(0, 11, 0));

@@ -1,6 +1,6 @@
 //! Tells the user what to do if a backup cannot be made or used.
 
-use crate::backup::Error;
+use crate::backup::{Awaited, Error};
 use crate::failure::Failure;
 use crate::ledger_files::unusable;
 use quorate_storage::backup::BackupError;
@@ -18,10 +18,7 @@ impl From<Error> for Failure {
             Error::Download(error) => error.into(),
             Error::Node(error) => error.into(),
             Error::Genesis(why) => unusable(why),
-            Error::Repairing(last) => Self::new(ErrorCode::NotReady)
-                .what("the node has not finished a repair")
-                .why(format!("it has set its blocks up to {last} aside, and has yet to execute them again"))
-                .fix("back up another member, or try again once this one has caught up: quorate why"),
+            Error::OnItsWay(awaited) => awaited.into(),
             Error::NotAsSigned(dir, why) => {
                 invalid(format!("the ledger in {} is not what the members signed", dir.display())).why(why).fix(
                     "create the backup from another replica; quorate verify shows which of this replica's \
@@ -58,6 +55,32 @@ impl From<Error> for Failure {
     }
 }
 
+impl From<Awaited> for Failure {
+    fn from(awaited: Awaited) -> Self {
+        let why = match awaited {
+            Awaited::All(height) => format!("it has no block yet, and the ledger has {height}"),
+            Awaited::SetAside(last) => {
+                format!("it has set its blocks up to {last} aside, and has yet to execute them again")
+            }
+            Awaited::Below(first) => {
+                format!("the backup needs blocks below {first}, which the node has yet to fetch")
+            }
+            Awaited::Damaged { hole, .. } => format!("its block {hole} is damaged, and the backup needs it"),
+        };
+        let failure = Self::new(ErrorCode::NotReady)
+            .what("the node has not finished a repair")
+            .why(why)
+            .fix("back up another member, or try again once this one has the blocks: quorate why");
+        match awaited {
+            Awaited::Damaged { beginning: Some(last), .. } => failure.fix(format!(
+                "only if no member and no backup has the block, let the node find the gap, and do without the \
+                 blocks up to it: quorate node give-up --dir DIR --up-to {last}"
+            )),
+            _ => failure,
+        }
+    }
+}
+
 impl From<BackupError> for Failure {
     fn from(error: BackupError) -> Self {
         let of = |code| Failure::new(code).what(error.to_string());
@@ -71,19 +94,16 @@ impl From<BackupError> for Failure {
             BackupError::InUse(_) => in_use(),
             BackupError::State(error) if error.is_in_use() => in_use(),
             BackupError::State(error) if error.is_of_disk() => of(ErrorCode::Io),
-            BackupError::Gap { .. } => {
-                of(ErrorCode::BadInput)
-                    .why("the node has removed blocks that the backup lacks (retain-days or retain-blocks), \
-                          or has yet to fetch them")
-                    .fix(
-                        "if `quorate status` shows a gap in the node's history, wait until it is closed. Otherwise \
-                         create a new backup in another directory, or add to this backup from a node \
-                         that keeps more blocks",
-                    )
-            }
+            BackupError::Gap { .. } => of(ErrorCode::BadInput)
+                .why("the node has removed blocks that the backup lacks (retain-days or retain-blocks), or has given them up")
+                .fix("add to this backup from a node that keeps more blocks, or create a new one in another directory"),
+            BackupError::Incomplete(path, lost) => Failure::new(ErrorCode::LedgerInvalid)
+                .what(format!("{} has lost a part of the backup", path.display()))
+                .why(lost)
+                .fix("put the lost files back from a copy; or keep this backup, and create a new one in another directory"),
             BackupError::Hole(_) => of(ErrorCode::LedgerInvalid)
                 .why("the backup has the blocks before this one, and cannot skip it")
-                .fix("add to this backup from another member, or once this node has fetched the block from one")
+                .fix("add to this backup from another member")
                 .fix("if no member has it, keep this backup, and create a new one after the next checkpoint"),
             BackupError::OtherHistory(_) => of(ErrorCode::LedgerInvalid)
                 .why("the members have run on empty disks or old copies, or this node has computed a wrong block")
