@@ -98,6 +98,11 @@ groups:
         for: 15m
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }}: block files are damaged, and no peer has supplied the lost blocks"}
+      - alert: HistoryGap
+        expr: quorate_history_missing_blocks > 0
+        for: 15m
+        labels: {severity: warn}
+        annotations: {summary: "{{ $labels.instance }} lacks {{ $value }} old blocks, so other members may have the last copy: run quorate why"}
       - alert: DiskFillsUp
         expr: predict_linear(quorate_storage_free_bytes[6h], 604800) < 0
         for: 1h

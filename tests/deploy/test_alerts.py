@@ -71,6 +71,7 @@ FAULTS = {
     "DiskFull": (60, ONE, {"storage_alarm": "1+0"}),
     "SignerAway": (60, ONE, {"signer_away": "1+0"}),
     "BlocksDamaged": (900, ONE, {"history_damaged_files": "1+0"}),
+    "HistoryGap": (900, ONE, {"history_missing_blocks": "1+0"}),
     "DiskFillsUp": (3615, ONE, {"storage_free_bytes": "40000-1"}),
     "DiskTooSmall": (3615, ONE, {"storage_left_seconds": f"2419200-{STEP}"}),
     "CertificateExpires": (15, ONE, {"api_certificate_left_seconds": f"2592000-{STEP}"}),

@@ -1225,6 +1225,34 @@ pub struct Status {
     /// other. Only earlier versions of the node leave it empty.
     #[prost(string, tag = "72")]
     pub why_kind: ::prost::alloc::string::String,
+    /// Which old blocks this node has and wants. Releases up to 0.4 leave it out.
+    #[prost(message, optional, tag = "73")]
+    pub history: ::core::option::Option<History>,
+}
+/// The old blocks of a node.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct History {
+    /// The oldest block that the node has.
+    #[prost(uint64, tag = "1")]
+    pub first_block: u64,
+    /// The oldest block that its retention wants, and that its operator has not given up.
+    #[prost(uint64, tag = "2")]
+    pub first_wanted: u64,
+    /// The blocks from `first_block` on that the node cannot supply: those of damaged files, and all
+    /// that it has yet to execute while it is behind.
+    #[prost(message, repeated, tag = "3")]
+    pub lacking: ::prost::alloc::vec::Vec<BlockRange>,
+    /// What keeps the node from closing its gap. One of: no-room, no-source. Empty otherwise.
+    #[prost(string, tag = "4")]
+    pub obstacle: ::prost::alloc::string::String,
+}
+/// Consecutive blocks, with both ends.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlockRange {
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    #[prost(uint64, tag = "2")]
+    pub last: u64,
 }
 /// A warning for the operator.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1238,7 +1266,8 @@ pub struct Alarm {
     /// For a fork, the block that differs. For kept-ahead, the first block that is set aside.
     #[prost(uint64, tag = "3")]
     pub height: u64,
-    /// For kept-ahead, the last block that is set aside.
+    /// For kept-ahead, the last block that is set aside. For history-gap, the last block that may be
+    /// missing.
     #[prost(uint64, tag = "4")]
     pub last_height: u64,
     /// For a fork, the name of the member that has the other block.

@@ -12,7 +12,7 @@ pub mod alarm {
     pub const FORK: &str = "fork";
     /// The blocks from `height` to `last_height` are set aside, and not yet executed again (D9).
     pub const KEPT_AHEAD: &str = "kept-ahead";
-    /// Old blocks are missing or damaged.
+    /// Old blocks are missing or damaged, up to `last_height`, or not indexed yet.
     pub const HISTORY_GAP: &str = "history-gap";
     /// Topic entries from before a reopening cannot be read.
     pub const OLD_ENTRIES_DAMAGED: &str = "old-entries-damaged";
@@ -30,6 +30,14 @@ pub mod alarm {
     pub const BAD_SERVICE: &str = "bad-service";
     /// The node cannot use a certificate file, and keeps what that file had before.
     pub const CERTIFICATE_IGNORED: &str = "certificate-ignored";
+}
+
+/// The values of [`v1::History::obstacle`].
+pub mod obstacle {
+    /// The repair has paused, because the disk has too little room.
+    pub const NO_ROOM: &str = "no-room";
+    /// Every other member has answered that it lacks the blocks too.
+    pub const NO_SOURCE: &str = "no-source";
 }
 
 /// The values of [`v1::Status::why_kind`].

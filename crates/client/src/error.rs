@@ -240,7 +240,7 @@ pub(crate) const TRANSACTION: &str = "the transaction";
 /// would break programs that match all variants.
 const PRUNED: &str = "the block was removed: ";
 
-/// Whether a gateway's `refusal` says that it has pruned a block, or joined after it.
+/// Whether a gateway's `refusal` says that it has pruned a block, or given it up.
 pub(crate) fn says_pruned(refusal: &str) -> bool {
     Cause::all_in(refusal).any(|cause| cause.reason.code() == ErrorCode::Pruned)
 }

@@ -49,6 +49,7 @@ pub use diagnostics::{metrics, recording};
 pub use error::NodeError;
 pub use node::{RunningNode, run, run_with};
 pub use pipeline::clock_guard::CLOCK_LEAP;
+pub use pipeline::disk_space::free_bytes;
 pub use pipeline::dispatch::{Outgoing, stream_of};
 pub use pipeline::history::HISTORY_GAP;
 pub use pipeline::inherited::{OLD_ENTRIES_DAMAGED, OLD_ENTRIES_MISSING};

@@ -82,13 +82,13 @@ error_codes! {
     // Q05: availability
     NoQuorum = "Q0501", exit 7, "no quorum answers", "too few replicas are reachable to commit anything", "start the missing replicas; to find them: quorate status";
     Busy = "Q0502", exit 75, "the replica is busy", "its queue is full, for this sender or for all senders, or the sender has exhausted its budget", "send the same transaction again after the given time; to see a budget and its use: quorate client show KEY";
-    NotReady = "Q0503", exit 7, "the replica is not ready", "it is starting or catching up, or it is a learner, which does not vote", "use another replica, or wait";
+    NotReady = "Q0503", exit 7, "the replica is not ready", "it is starting, catching up or fetching old blocks, or it is a learner, which does not vote", "use another replica, or wait";
     Unknown = "Q0504", exit 75, "the outcome is not known yet", "no proof of the outcome arrived before the deadline", "it is safe to send the same transaction again; to learn the outcome: quorate tx status TXID --wait";
     Unreachable = "Q0505", exit 7, "no replica can be reached", "no endpoint accepted a connection", "check the endpoints and that the nodes run";
     NotFound = "Q0506", exit 3, "not found", "the ledger has nothing with this name or id", "check the name or id";
     NotRunning = "Q0507", exit 9, "the testnet is not running", "no supervisor answers in this directory", "start it: quorate testnet up";
     Indexing = "Q0508", exit 75, "the index is incomplete", "the replica has just started and is still indexing its blocks", "try again in a moment";
-    Pruned = "Q0509", exit 3, "the block was removed", "the replicas that answered have pruned the block (retain-days or retain-blocks) or joined after it; its writes remain in the state", "ask a replica that keeps all blocks; to prove a transaction later, store its receipt";
+    Pruned = "Q0509", exit 3, "the block was removed", "the replicas that answered have pruned the block (retain-days or retain-blocks) or given it up; its writes remain in the state", "ask a replica that keeps all blocks; to prove a transaction later, store its receipt";
     TooOld = "Q0510", exit 75, "no replica can prove a recent enough state", "the last block is too old, or the client does not know or reach enough gateways to find the current state", "start the missing replicas, or name more gateways with --endpoint; or accept an older block: --consistency proven, without --max-age and --at-least";
     // Q06: verification
     ReceiptInvalid = "Q0601", exit 6, "the receipt is invalid", "a signature, hash or path fails verification against the genesis", "do not trust it; get the receipt from another replica";

@@ -13,14 +13,14 @@ const CHECKPOINT_EVERY: u64 = 8;
 
 /// A topic entry, and the id of the transaction that appended it.
 pub(super) struct Written {
-    entry: String,
-    txid: String,
+    pub(super) entry: String,
+    pub(super) txid: String,
 }
 
 /// Starts a testnet with small block files, and appends five entries to a topic. The first three
 /// end up in a sealed file, and all of them below a checkpoint.
 pub(super) fn ledger_with_entries(place: &Place) -> (Net<'_>, Vec<Written>) {
-    let net = place.new_testnet(&["--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
+    let net = place.new_testnet(&["--allow-crash-only", "--checkpoint-every", &CHECKPOINT_EVERY.to_string()]);
     for node in 0..4 {
         let config = net.dir().join(format!("node{node}/quorate.toml"));
         let text = std::fs::read_to_string(&config).unwrap();
@@ -50,7 +50,7 @@ pub(super) fn block_file(net: &Net<'_>, node: usize, number: u64) -> PathBuf {
 }
 
 /// Flips one bit of `entry` in the block files of `node`.
-fn flip(net: &Net<'_>, node: usize, entry: &str) {
+pub(super) fn flip(net: &Net<'_>, node: usize, entry: &str) {
     let found = (1..=2).find_map(|number| {
         let file = block_file(net, node, number);
         let at = std::fs::read(&file).unwrap().windows(entry.len()).position(|run| run == entry.as_bytes());
@@ -89,11 +89,26 @@ pub(super) fn count_logged(net: &Net<'_>, node: usize, event: &str) -> usize {
     std::fs::read_to_string(net.dir().join(format!("node{node}/node.log"))).unwrap().matches(event).count()
 }
 
-fn metric(net: &Net<'_>, node: usize, name: &str) -> f64 {
+/// Waits until `why` advises to give up blocks on `name`, and returns the last of them.
+pub(super) fn last_advised(net: &Net<'_>, name: &str) -> String {
+    let mut last = None;
+    until("no member has the blocks", || {
+        let why: Value = serde_json::from_slice(&net.run(&["-o", "json", "why"]).stdout).unwrap_or_default();
+        let own = format!("{name}: its history has a gap");
+        let findings = why["findings"].as_array().into_iter().flatten().map(Value::to_string);
+        last = findings.filter(|finding| finding.contains(&own)).find_map(|finding| {
+            Some(finding.split_once("give-up --up-to ")?.1.split(' ').next()?.to_owned())
+        });
+        last.is_some()
+    });
+    last.unwrap()
+}
+
+pub(super) fn metric(net: &Net<'_>, node: usize, name: &str) -> f64 {
     value(&get(&net.api(node), "/metrics"), name, "")
 }
 
-fn has_no_gap(net: &Net<'_>, node: usize) -> bool {
+pub(super) fn has_no_gap(net: &Net<'_>, node: usize) -> bool {
     metric(net, node, "quorate_history_damaged_files") + metric(net, node, "quorate_history_missing_blocks")
         == 0.0
 }
@@ -182,28 +197,56 @@ fn d8_a_block_that_nobody_can_read_misleads_no_client_and_holds_up_no_replica() 
     until("the ledger commits", || net.run(&["kv", "put", "after", "1"]).status.success());
     until("the index has all readable blocks", || count_logged(&net, 0, "index_rebuilt") > 0);
 
-    let (address, mut answer) = (net.api(0), String::new());
-    until("the replica is ready", || {
+    let address = net.api(0);
+    let resend = || {
         let host = format!("Host: {address}\r\n");
-        answer =
-            read_to_string(send(&address, "POST /v1/tx?wait_ms=30000", &host, &signed.to_string())).unwrap();
-        !answer.starts_with("HTTP/1.1 503")
-    });
-    assert!(answer.contains("Q0509"), "{answer}");
-    let outcome = get(&address, &format!("/v1/tx/{}", signed["txid"].as_str().unwrap()));
-    assert!(outcome.contains("its block is damaged on this replica (Q0509)"), "{outcome}");
-    for address in [address, net.api(1)] {
+        read_to_string(send(&address, "POST /v1/tx?wait_ms=30000", &host, &signed.to_string())).unwrap()
+    };
+    let outcome = || get(&address, &format!("/v1/tx/{}", signed["txid"].as_str().unwrap()));
+    until("the replica is ready", || get(&address, "/readyz").starts_with("HTTP/1.1 200"));
+    let answer = resend();
+    assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("Q0503"), "{answer}");
+    assert!(outcome().contains("has yet to fetch or index its block (Q0503)"), "{}", outcome());
+    for address in [net.api(0), net.api(1)] {
         let read = get(&address, "/v1/topics/log?from=5");
-        assert!(read.starts_with("HTTP/1.1 503") && read.contains("is being fetched"), "{read}");
+        assert!(read.starts_with("HTTP/1.1 503") && read.contains("Q0503"), "{read}");
         let error = net
-            .fail(&["--genesis", "genesis.toml", "-e", &address, "topic", "read", "log", "--from", "5"], 7)
+            .fail(
+                &[
+                    "--genesis",
+                    "genesis.toml",
+                    "-e",
+                    &address,
+                    "--timeout",
+                    "3s",
+                    "topic",
+                    "read",
+                    "log",
+                    "--from",
+                    "5",
+                ],
+                7,
+            )
             .to_string();
-        assert!(error.contains("Q0503") && error.contains("is being fetched"), "{error}");
+        assert!(error.contains("Q0503") && error.contains("fetch"), "{error}");
     }
 
     net.succeed(&["testnet", "start", "3"]);
     until("the replica installs a state", || count_logged(&net, 3, "state_installed") > 0);
     until("all replicas vote", || all_equal(&net));
+
+    // Only the operator makes the loss final.
+    let alarm = || net.status().1["nodes"][0]["alarms"].to_string();
+    assert!(alarm().contains("block file 2 is damaged"), "{}", alarm());
+    net.succeed(&["node", "give-up", "--dir", "node0", "--up-to", &last_advised(&net, "node0")]);
+    until("the alarm ends", || !alarm().contains("gap") && has_no_gap(&net, 0));
+    until("the answer is final", || resend().contains("Q0509"));
+    assert!(outcome().contains("has given up its block (Q0509)"), "{}", outcome());
+    for path in ["/v1/topics/log?from=5".to_owned(), format!("/v1/blocks/{}", lost.unwrap())] {
+        let read = get(&address, &path);
+        assert!(read.starts_with("HTTP/1.1 404") && read.contains("Q0509"), "{read}");
+    }
+    assert!(get(&address, "/v1/topics/log?from=4&limit=1").contains("entry-number-4"));
 }
 
 #[test]

@@ -152,7 +152,8 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     }
     std::fs::write(file("new/node0/data").with_extension("lost"), "").unwrap();
     assert!(!status(&net.api(0))["alarms"].to_string().contains("topic entries"));
-    assert!(get(&net.api(3), "/v1/topics/t").contains("it has the entries from 2 on"));
+    until("the loss is final", || get(&net.api(0), "/v1/topics/t").contains("it has the entries from 2 on"));
+    assert!(get(&net.api(3), "/v1/topics/t").contains("Q0503"));
     let (lacking, holding) = (net.api(3), net.api(1));
     for consistency in ["local", "proven"] {
         let read = ["-e", &lacking, "-e", &holding, "topic", "read", "t", "--consistency", consistency];

@@ -33,7 +33,8 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// The node has removed the block `height`, or joined after it. Its oldest is `first_kept`.
+    /// The node does not keep the block `height`, or has given it up. The oldest that it has or awaits is
+    /// `first_kept`.
     BlockPruned = "BLOCK_PRUNED", NotFound, Pruned;
     /// The node lacks the topic entry `index`. Its oldest entry, if any, is `first_index`, and its oldest
     /// block `first_kept`.
@@ -76,7 +77,7 @@ reasons! {
     NotCertified = "NOT_CERTIFIED", Unavailable, NoQuorum;
     /// The node could not run a contract.
     EngineFailed = "ENGINE_FAILED", Unavailable, Internal;
-    /// The node is fetching a damaged block from its peers.
+    /// The block is on its way to the node: it is damaged there, or yet to be fetched or indexed.
     BlockDamaged = "BLOCK_DAMAGED", DataLoss, NotReady;
     /// The node cannot read one of its files.
     Unreadable = "UNREADABLE", DataLoss, DiskFailed;

@@ -176,6 +176,8 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         }
         Command::Node(Node::Recover { file, wait }) => online(node::recover(&wait.onto(context), &file)),
         Command::Node(Node::SetAside { file }) => backup::set_aside(context, &file),
+        Command::Node(Node::Supply { source, file }) => node::history::supply(context, &source, &file),
+        Command::Node(Node::GiveUp { up_to, file }) => node::history::give_up(context, up_to, &file),
         Command::Node(Node::Status { file }) => online(node::status(context, &file)),
         Command::Member(command) => online(member::run(context, command)),
         Command::Client(command) => online(access::run(context, command)),

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::names::{word, words};
 use crate::outcome::committed;
 use crate::output::time;
-use quorate_client::governance::{ChangeError, Hindrance, Presence, Roll, RulesReport};
+use quorate_client::governance::{ChangeError, Hindrance, LastCopy, Presence, Roll, RulesReport};
 use quorate_client::raises::RaiseRefusal;
 use quorate_client::{NotCommitted, Reason};
 use quorate_crypto::public_key_to_text;
@@ -35,6 +35,7 @@ impl From<ChangeError> for Failure {
                 .fix("add the new member, and remove the old one once both vote")
                 .fix(OVERRIDE),
             ChangeError::NoQuorum(roll) => no_quorum(failure.what(text), &roll),
+            ChangeError::LastCopy(copy) => last_copy(failure, &copy),
             ChangeError::NodeAway => failure
                 .what(text)
                 .why("only the node itself knows how far it has caught up with the ledger")
@@ -234,6 +235,21 @@ fn no_quorum(failure: Failure, roll: &Roll) -> Failure {
     failure
         .fix(format!("first bring back, replace or remove {missing}; to see how: quorate why"))
         .fix(OVERRIDE)
+}
+
+fn last_copy(failure: Failure, copy: &LastCopy) -> Failure {
+    let names = |names: &[String]| words(names.iter().map(String::as_str));
+    let (leaver, wanted_by) = (word(&copy.leaver), names(&copy.wanted_by));
+    let mut why = format!("no remaining member says that it has them, and {wanted_by} would never get them");
+    if !copy.silent.is_empty() {
+        why += &format!("; no answer from {}", names(&copy.silent));
+    }
+    failure
+        .what(format!("{leaver} may have the last copy of {}", copy.subject()))
+        .why(why)
+        .fix(format!("let {leaver} run until a remaining member has fetched them; to see how far that is: quorate why"))
+        .fix("if no member keeps them but a new one, add the new member first, and remove the old one afterwards")
+        .fix("to make the change all the same, add: --accept-loss")
 }
 
 /// The failure for the node `name` at `url`, which gives no READY.

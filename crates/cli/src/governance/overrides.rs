@@ -4,16 +4,21 @@ use crate::context::Context;
 use clap::Args;
 
 #[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct NoQuorum {
+pub(crate) struct Risks {
     /// Go on even if the members that vote now would be no quorum after the change. The ledger then
     /// stops until enough members return, or is reopened
     #[arg(long)]
     allow_no_quorum: bool,
+    /// Go on even if the member that leaves may have the last copy of old blocks. Their topic entries
+    /// and receipts are then lost, unless its data directory or a backup is kept
+    #[arg(long)]
+    accept_loss: bool,
 }
 
-impl NoQuorum {
+impl Risks {
     pub(crate) fn onto(self, mut context: Context) -> Context {
         context.global.allows_no_quorum = self.allow_no_quorum;
+        context.global.accepts_loss = self.accept_loss;
         context
     }
 }
@@ -21,7 +26,7 @@ impl NoQuorum {
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Overrides {
     #[command(flatten)]
-    no_quorum: NoQuorum,
+    risks: Risks,
     /// Approve a change of members even if it undoes a later decision. From version 7 of the rules on,
     /// the ledger refuses that
     #[arg(long)]
@@ -31,6 +36,6 @@ pub(crate) struct Overrides {
 impl Overrides {
     pub(crate) fn onto(self, mut context: Context) -> Context {
         context.global.allows_outdated = self.allow_outdated;
-        self.no_quorum.onto(context)
+        self.risks.onto(context)
     }
 }

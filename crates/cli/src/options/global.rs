@@ -98,6 +98,9 @@ pub(crate) struct Global {
     /// Whether the user gave `--allow-no-quorum`.
     #[arg(skip)]
     pub(crate) allows_no_quorum: bool,
+    /// Whether the user gave `--accept-loss` for a change of members.
+    #[arg(skip)]
+    pub(crate) accepts_loss: bool,
     /// Whether the user gave `--allow-outdated`.
     #[arg(skip)]
     pub(crate) allows_outdated: bool,

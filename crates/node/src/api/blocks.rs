@@ -7,7 +7,7 @@ use crate::api::delivery::append_message;
 use crate::api::errors::{self, Reason, refuse};
 use crate::api::service::{Service, with_blocks};
 use crate::pipeline::channel::lock;
-use crate::pipeline::shared::Shared;
+use crate::pipeline::shared::{Closed, Shared};
 use axum::body::Body;
 use axum::http::HeaderMap;
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use http_body::Frame;
 use http_body_util::StreamBody;
 use quorate_api::{certificate_to, header_to, transaction_to, v1};
 use quorate_crypto::{header_hash, transaction_id};
+use quorate_storage::blocks::Absence;
 use quorate_types::{Seq, TransactionResult, limits};
 use serde_json::json;
 use std::sync::{Arc, Mutex};
@@ -50,13 +51,7 @@ impl Service {
             0 => with_blocks(&self.shared, |blocks| Ok(blocks.tip()))?,
             height => Seq::new(height),
         };
-        match stored(&self.shared, height, asked.without_outputs)? {
-            Some(block) => Ok(block),
-            None if height > Seq::ZERO && self.is_pruned(height) => {
-                Err(lacks(&self.shared, Code::NotFound, height))
-            }
-            None => Err(errors::no_block(height)),
-        }
+        stored(&self.shared, (Code::NotFound, height), asked.without_outputs)
     }
 
     /// The height of the first block that this node has.
@@ -154,8 +149,7 @@ impl Subscription {
             // The sender lives as long as the service, so the wait cannot fail.
             let _ = proven.wait_for(|proven| *proven >= height).await;
             let read = self.service.slowly(move |Service { shared, .. }| {
-                let block = stored(shared, height, without_outputs)?;
-                let block = block.ok_or_else(|| lacks(shared, Code::OutOfRange, height))?;
+                let block = stored(shared, (Code::OutOfRange, height), without_outputs)?;
                 lock(&encode)(block)
             });
             let encoded = read.await?;
@@ -174,22 +168,38 @@ impl Subscription {
     }
 }
 
-/// The oldest block that a node serves if its block files begin at `first`. An opening is in no
-/// file, and is served as long as the block after it.
-pub(crate) fn oldest_served(shared: &Shared, first: Seq) -> Seq {
-    shared.opening().filter(|opening| opening.next() == first).unwrap_or(first)
-}
-
-/// The error, with `code`, for a block at `height` that is too old for this node.
-pub(crate) fn lacks(shared: &Shared, code: Code, height: Seq) -> Status {
-    match with_blocks(shared, |blocks| Ok(blocks.first())) {
-        Ok(first) => errors::block_pruned(code, height, oldest_served(shared, first), shared.opening()),
-        Err(status) => status,
+/// The error for the block at `height`, which this node cannot read. A final answer has `code`.
+pub(crate) fn lacks(shared: &Shared, (code, height): (Code, Seq)) -> Status {
+    match (shared.absence(height), shared.oldest_kept()) {
+        (Ok(None), _) => errors::no_block(height),
+        (Ok(Some(Absence::OnItsWay)), _) => errors::on_its_way(format_args!("block {height}")),
+        (Ok(Some(_)), Ok(oldest)) => {
+            let first = if height < oldest { oldest } else { shared.last_given_up().next() };
+            errors::block_pruned(code, height, first, shared.opening())
+        }
+        (Err(Closed), _) | (_, Err(Closed)) => errors::stopping(),
     }
 }
 
-/// The block at `height`, if this node has it. Includes the block's certificate, if there is one.
-fn stored(shared: &Shared, height: Seq, without_outputs: bool) -> Result<Option<v1::Block>, Status> {
+/// Treats the block at `height` as missing if `read` has found it damaged, and the operator has given it up.
+pub(crate) fn unless_given_up<T>(
+    shared: &Shared,
+    height: Seq,
+    read: Result<Option<T>, Status>,
+) -> Result<Option<T>, Status> {
+    match read {
+        Err(status) if status.code() == Code::DataLoss && height <= shared.last_given_up() => Ok(None),
+        read => read,
+    }
+}
+
+/// The block at `height` with its certificate, if it has one.
+fn stored(shared: &Shared, (code, height): (Code, Seq), without_outputs: bool) -> Result<v1::Block, Status> {
+    let block = unless_given_up(shared, height, read_block(shared, height, without_outputs))?;
+    block.ok_or_else(|| lacks(shared, (code, height)))
+}
+
+fn read_block(shared: &Shared, height: Seq, without_outputs: bool) -> Result<Option<v1::Block>, Status> {
     let (header, batch, results) = match with_blocks(shared, |blocks| blocks.block(height))? {
         Some(stored) => (Some(stored.block.header), stored.block.batch, stored.results),
         // An opening has no transactions, so its header is all of it (O5).

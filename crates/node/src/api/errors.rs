@@ -53,6 +53,17 @@ pub(crate) fn damaged(detail: impl Display) -> Status {
     refuse(Reason::BlockDamaged, format!("{what} ({detail}): ask another replica, or try again later"))
 }
 
+/// The error for a read that needs `what`, which lies in a block that this node awaits.
+pub(crate) fn on_its_way(what: impl Display) -> Status {
+    let why =
+        format!("this replica is still fetching or indexing {what}: ask another replica, or try again later");
+    refuse(Reason::BlockDamaged, why)
+}
+
+pub(crate) fn wrong_index() -> Status {
+    refuse(Reason::Unreadable, "this node's index is wrong: ask another node")
+}
+
 pub(crate) fn no_block(height: Seq) -> Status {
     refuse(
         Cause::from(Reason::NoBlock).with("height", Some(height)),
@@ -60,7 +71,7 @@ pub(crate) fn no_block(height: Seq) -> Status {
     )
 }
 
-/// The block at `height` lies before `first`, the oldest that this node serves. `opening` is the block
+/// The block at `height` lies before `first`, the oldest that this node has or awaits. `opening` is the block
 /// with which the ledger was reopened.
 pub(crate) fn block_pruned(code: Code, height: Seq, first: Seq, opening: Option<Seq>) -> Status {
     let what = match opening.filter(|opening| height < *opening) {
@@ -68,7 +79,7 @@ pub(crate) fn block_pruned(code: Code, height: Seq, first: Seq, opening: Option<
             "the reopening at block {opening} has removed block {height}: ask an archive of the old ledger; \
              as for this node,"
         ),
-        None => format!("this node has removed block {height}, or joined later: ask another node;"),
+        None => format!("this node has removed block {height}, or given it up: ask another node;"),
     };
     let cause = Cause::from(Reason::BlockPruned).with("height", Some(height)).with("first_kept", Some(first));
     with_code(code, cause, &format!("{what} it has the blocks from {first} on"))
@@ -81,7 +92,7 @@ pub(crate) fn entry_pruned(index: u64, held: Option<u64>, first: Seq) -> Status 
         None => "it has none of the later entries either".to_owned(),
     };
     let why = format!(
-        "this replica lacks entry {index} of the topic, because it has removed old blocks or joined later: \
+        "this replica lacks entry {index} of the topic, because it has removed old blocks or given them up: \
          ask another node; {has}"
     );
     let cause = Cause::from(Reason::EntryPruned).with("index", Some(index)).with("first_index", held);

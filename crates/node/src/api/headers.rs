@@ -4,7 +4,8 @@
 //! all of it. Hashes take its place: the walk begins at a certificate, and follows the parents down.
 
 use crate::api::access_log;
-use crate::api::blocks::{lacks, oldest_served};
+use crate::api::blocks::{lacks, unless_given_up};
+use crate::api::errors;
 use crate::api::service::{Service, with_blocks};
 use prost::Message;
 use quorate_api::{certificate_to, header_to, v1};
@@ -35,16 +36,16 @@ impl Service {
         access_log::reads(|| json!({ "headers-from": asked.from_height }));
         let (oldest, certified) =
             with_blocks(&self.shared, |blocks| Ok((blocks.first(), blocks.proven().get())))?;
-        let oldest = oldest_served(&self.shared, oldest).get();
-        let removed = |height| lacks(&self.shared, Code::OutOfRange, height);
-        let heights =
-            heights(asked, oldest, certified).ok_or_else(|| removed(Seq::new(asked.from_height)))?;
+        let removed = |height| lacks(&self.shared, (Code::OutOfRange, height));
+        let heights = heights(asked, self.shared.oldest_served(oldest).get(), certified)
+            .ok_or_else(|| removed(Seq::new(asked.from_height)))?;
         let (mut headers, mut hash) = (Vec::new(), None);
         for height in heights.rev().map(Seq::new) {
             let header = match hash {
-                Some(hash) => with_blocks(&self.shared, |blocks| blocks.header_by_hash(height, hash))?,
-                None => self.last_header(height)?,
+                Some(hash) => with_blocks(&self.shared, |blocks| blocks.header_by_hash(height, hash)),
+                None => self.last_header(height),
             };
+            let header = unless_given_up(&self.shared, height, header)?;
             hash = header.as_ref().map(|header| header.parent);
             match header.map(|header| self.certified_header(&header)).transpose()?.flatten() {
                 Some(header) => headers.push(header),
@@ -54,6 +55,7 @@ impl Service {
             }
         }
         headers.reverse();
+        let oldest = self.shared.oldest_kept().map_err(|_| errors::stopping())?.get();
         Ok(v1::Headers { headers, certified, oldest })
     }
 

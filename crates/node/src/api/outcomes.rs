@@ -2,7 +2,8 @@
 
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
-use crate::api::errors::{Reason, refuse};
+use crate::api::blocks::unless_given_up;
+use crate::api::errors::{Reason, refuse, stopping, wrong_index};
 use crate::api::service::{Service, with_blocks};
 use crate::api::submit::MAX_WAIT;
 use crate::pipeline::channel::lock;
@@ -10,6 +11,7 @@ use quorate_api::{receipt_to, receipt_with_id_to, v1};
 use quorate_crypto::transaction_id;
 use quorate_engine::{Answer, Refusal, receipt};
 use quorate_proof::Receipt;
+use quorate_storage::blocks::Absence;
 use quorate_types::{ErrorCode, Seq, TransactionId};
 use serde_json::json;
 use std::time::Duration;
@@ -18,6 +20,14 @@ use tonic::Status;
 /// The shortest time that `GetOutcome` waits for a certificate, in milliseconds.
 const MIN_OUTCOME_WAIT_MS: u32 = 50;
 
+/// What a replica has of a transaction that is in its index.
+pub(crate) enum Found {
+    Receipt(Box<Receipt>),
+    /// The block is committed, but has no certificate here yet.
+    Uncertified,
+    Absent(Absence),
+}
+
 pub(crate) fn refused(txid: TransactionId, code: ErrorCode, retry_after_ms: u32) -> v1::Outcome {
     refused_with(txid, Refusal::new(code, retry_after_ms))
 }
@@ -25,6 +35,25 @@ pub(crate) fn refused(txid: TransactionId, code: ErrorCode, retry_after_ms: u32)
 fn refused_with(txid: TransactionId, Refusal { code, retry_after_ms, over_budget }: Refusal) -> v1::Outcome {
     let refused = v1::Refused { code: code.code().to_owned(), retry_after_ms, over_budget };
     v1::Outcome { txid: txid.0.to_vec(), result: Some(v1::outcome::Result::Refused(refused)) }
+}
+
+/// Refuses a transaction that may have executed in a block which this replica lacks.
+pub(crate) fn refused_for(txid: TransactionId, absence: Absence) -> v1::Outcome {
+    if absence.is_final() {
+        refused(txid, ErrorCode::Pruned, 0)
+    } else {
+        refused(txid, ErrorCode::NotReady, 100)
+    }
+}
+
+/// Says why this replica lacks the block of a transaction.
+fn in_words(absence: Absence) -> String {
+    let (words, code) = match absence {
+        Absence::Pruned => ("this replica has removed its block", ErrorCode::Pruned),
+        Absence::GivenUp => ("this replica has given up its block", ErrorCode::Pruned),
+        Absence::OnItsWay => ("this replica has yet to fetch or index its block", ErrorCode::NotReady),
+    };
+    format!("{words} ({})", code.code())
 }
 
 pub(crate) fn unknown(txid: TransactionId, why: &str) -> v1::Outcome {
@@ -62,7 +91,7 @@ impl Service {
         // A gap may close after the lookup, so ask before it too.
         let look_up =
             move |service: &Self| Ok::<_, Status>((service.why_unindexed()?, service.stored_outcome(id)?));
-        let (cause, (place, stored)) = self.slowly(look_up).await?;
+        let (before, (height, stored)) = self.slowly(look_up).await?;
         if let Some(outcome) = stored {
             return Ok(outcome);
         }
@@ -70,28 +99,20 @@ impl Service {
         let wait = Duration::from_millis(u64::from(wait_ms)).min(MAX_WAIT);
         let mut outcome = self.wait_for(id, wait).await;
         // The transaction is not in the index. Either the transaction is still pending, or it is in
-        // a pruned or damaged block, which the index does not cover. The node cannot tell which. So
-        // the outcome stays unknown, and its text mentions the possible cause.
+        // a block that the index does not cover. The node cannot tell which. So the outcome stays
+        // unknown, and its text mentions the possible cause.
         if let Some(v1::outcome::Result::Unknown(unknown)) = &mut outcome.result
-            && place.is_none()
-            && let Some(cause) = self.slowly(|service| service.why_unindexed()).await.ok().flatten().or(cause)
+            && height.is_none()
+            && let Some(absence) = self.slowly(Self::why_unindexed).await.ok().flatten().max(before)
         {
-            unknown.why += &format!(", or {cause} ({})", ErrorCode::Pruned.code());
+            unknown.why += &format!(", or {}", in_words(absence));
         }
         Ok(outcome)
     }
 
     /// Why the index may lack a transaction that has executed.
-    fn why_unindexed(&self) -> Result<Option<&'static str>, Status> {
-        Ok(match (self.first_block()? > Seq::new(1), self.shared.index_may_have_gap()) {
-            _ if self.shared.is_regaining_blocks() => {
-                Some("this replica has yet to fetch or index its block")
-            }
-            (true, true) => Some("this replica has removed its block, or the block is damaged here"),
-            (true, false) => Some("this replica has removed its block"),
-            (false, true) => Some("its block is damaged on this replica"),
-            (false, false) => None,
-        })
+    pub(crate) fn why_unindexed(&self) -> Result<Option<Absence>, Status> {
+        self.shared.absence_from_index().map_err(|_| stopping())
     }
 
     /// The height of the block that has the transaction `id`, and the outcome if the stored blocks
@@ -101,28 +122,36 @@ impl Service {
             return Ok((None, None));
         };
         let outcome = match self.receipt_at(height, index)? {
-            // Nothing proves the index of a restored backup.
-            Some(receipt) if transaction_id(&receipt.transaction.transaction) != id => {
-                return Err(refuse(Reason::Unreadable, "this node's index is wrong: ask another node"));
+            Found::Receipt(receipt) if transaction_id(&receipt.transaction.transaction) != id => {
+                return Err(wrong_index());
             }
-            Some(receipt) => {
+            Found::Receipt(receipt) => {
                 let result = Some(v1::outcome::Result::Receipt(receipt_to(&receipt)));
                 Some(v1::Outcome { txid: id.0.to_vec(), result })
             }
-            None => self.is_pruned(height).then(|| refused(id, ErrorCode::Pruned, 0)),
+            Found::Uncertified => None,
+            Found::Absent(absence) if absence.is_final() => Some(refused_for(id, absence)),
+            Found::Absent(absence) => Some(unknown(id, &in_words(absence))),
         };
         Ok((Some(height), outcome))
     }
 
-    /// Whether the block at `height` is too old for this replica: the replica has pruned the block,
-    /// or skipped it in a state transfer.
-    pub(crate) fn is_pruned(&self, height: Seq) -> bool {
-        with_blocks(&self.shared, |blocks| Ok(blocks.first())).is_ok_and(|first| height < first)
+    /// Looks for the receipt of the transaction that the index has at this place. This is a slow read.
+    pub(crate) fn receipt_at(&self, height: Seq, index: u32) -> Result<Found, Status> {
+        let read = self.read_receipt(height, index);
+        let is_damaged = read.is_err();
+        Ok(match unless_given_up(&self.shared, height, read)? {
+            Some(receipt) => Found::Receipt(Box::new(receipt)),
+            None if is_damaged || height < self.first_block()? => {
+                self.shared.absence(height).map_err(|_| stopping())?.map_or(Found::Uncertified, Found::Absent)
+            }
+            None => Found::Uncertified,
+        })
     }
 
     /// The receipt of a transaction, if this replica has the block and a certificate that proves
-    /// the block. This is a slow read.
-    pub(crate) fn receipt_at(&self, height: Seq, index: u32) -> Result<Option<Receipt>, Status> {
+    /// the block.
+    fn read_receipt(&self, height: Seq, index: u32) -> Result<Option<Receipt>, Status> {
         let most_links = self.shared.trust.genesis().parameters.most_links();
         let proven = with_blocks(&self.shared, |blocks| blocks.proven_header(height, most_links))?;
         let Some(proven) = proven else { return Ok(None) };

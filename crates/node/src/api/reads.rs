@@ -2,7 +2,7 @@
 //! proof.
 
 use crate::api::access_log;
-use crate::api::errors::{Reason, refuse};
+use crate::api::errors::{Reason, on_its_way, refuse};
 use crate::api::expiring::expiring;
 use crate::api::service::Service;
 use crate::api::status::QUARANTINED;
@@ -11,7 +11,7 @@ use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query, TopicLi
 use quorate_ledger::Snapshot;
 use quorate_pbft::Phase;
 use quorate_types::operation::StoredValue;
-use quorate_types::{PublicKey, SessionId, SessionLeaf, StateKey, limits};
+use quorate_types::{PublicKey, Seq, SessionId, SessionLeaf, StateKey, limits};
 use serde_json::{Value, json};
 use std::io;
 use tonic::Status;
@@ -107,6 +107,9 @@ impl Service {
             Query::TopicPage(page) => self.or_stop(add_topics(&state, &page, &mut response))?,
             Query::TopicRead(read) => {
                 let (leaf, height) = (self.or_stop(state.topic(&read.topic))?, state.height);
+                if height == Seq::ZERO && self.shared.is_behind(&self.shared.status()) {
+                    return Err(on_its_way("the ledger"));
+                }
                 response.more = Some(false);
                 if let Some(leaf) = leaf {
                     let length = leaf.length;

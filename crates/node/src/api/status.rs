@@ -107,6 +107,7 @@ impl Service {
             stable_checkpoint: status.stable_checkpoint.get(),
             local_checkpoint: status.local_checkpoint.get(),
             pool_requests: status.pool_requests as u64,
+            history: Some(shared.history_status(status)),
             sealed: shared.is_sealed,
             predecessor: shared.inherited.predecessor().map(|old| v1::Predecessor {
                 ledger_id: old.ledger.0.to_vec(),

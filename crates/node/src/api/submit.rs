@@ -6,7 +6,7 @@ use crate::api::access_log;
 use crate::api::auth::{self, Need};
 use crate::api::budget;
 use crate::api::errors::{Reason, refuse};
-use crate::api::outcomes::{answered, refused, unknown};
+use crate::api::outcomes::{Found, answered, refused, refused_for, unknown};
 use crate::api::pace::Pace;
 use crate::api::service::Service;
 use crate::pipeline::channel::post;
@@ -17,6 +17,7 @@ use queue::Outcomes;
 use quorate_api::{receipt_to, transaction_from, v1};
 use quorate_crypto::{HashedTransaction, transaction_id};
 use quorate_engine::{Answer, Event};
+use quorate_storage::blocks::Absence;
 use quorate_storage::index::number_key;
 use quorate_types::{
     ErrorCode, LedgerTime, NumberState, Operations, TransactionId, TransactionNonce, limits, operation,
@@ -75,7 +76,7 @@ impl Service {
 
     /// Whether a refused transaction may already have executed in a block that has since been
     /// pruned or damaged. `code` is the core's reason for the refusal. If the transaction may have
-    /// executed, the client must get `Pruned` instead of that reason. Otherwise the client would
+    /// executed, the client must learn that instead of that reason. Otherwise the client would
     /// conclude that the transaction had no effect, and might perform the same operation twice.
     fn may_be_pruned(&self, Submitted { nonce, valid_until, .. }: &Submitted, code: ErrorCode) -> bool {
         if !matches!(code, ErrorCode::NumberUsed | ErrorCode::Expired | ErrorCode::Unregistered) {
@@ -147,24 +148,20 @@ impl Service {
     fn settle_refusal(&self, submitted: &Submitted, code: ErrorCode, answer: &Answer) -> v1::Outcome {
         let Submitted { id, nonce: TransactionNonce { sender, session, number }, .. } = *submitted;
         // A gap may close during the lookup, and blocks may be pruned, so ask before and after it.
-        let (was_indexing, was_in_doubt) = (self.shared.is_indexing(), self.may_be_pruned(submitted, code));
+        let (before, was_in_doubt) = (self.why_unindexed(), self.may_be_pruned(submitted, code));
         match self.look_up(|found| found.number(&number_key(&sender, session, number))) {
             // The lookup found no transaction with this number, but one may still have executed.
             // This replica may have pruned or lost its block, or skipped it in a state transfer.
             Ok(None) if was_in_doubt || self.may_be_pruned(submitted, code) => {
-                if was_indexing {
-                    refused(id, ErrorCode::NotReady, 100)
-                } else {
-                    refused(id, ErrorCode::Pruned, 0)
-                }
+                let absence = before.and_then(|before| Ok(self.why_unindexed()?.max(before)));
+                refused_for(id, absence.ok().flatten().unwrap_or(Absence::OnItsWay))
             }
             Ok(None) => answered(id, answer),
             Ok(Some((height, index))) => match self.receipt_at(height, index) {
-                // Nothing proves the index of a restored backup.
-                Ok(Some(receipt)) if receipt.transaction.transaction.nonce() != submitted.nonce => {
+                Ok(Found::Receipt(receipt)) if receipt.transaction.transaction.nonce() != submitted.nonce => {
                     refused(id, ErrorCode::NotReady, 100)
                 }
-                Ok(Some(receipt)) => {
+                Ok(Found::Receipt(receipt)) => {
                     let is_same = transaction_id(&receipt.transaction.transaction) == id;
                     let receipt = receipt_to(&receipt);
                     let result = if is_same {
@@ -176,11 +173,10 @@ impl Service {
                 }
                 // This replica is not ready, and has no receipt that it could return instead of the
                 // refusal. So pass the `NotReady` refusal on to the client.
-                Ok(None) if code == ErrorCode::NotReady => answered(id, answer),
-                Ok(None) if self.is_pruned(height) => refused(id, ErrorCode::Pruned, 0),
-                // The block is committed, but this replica has no certificate for it yet, so the
-                // client must ask again soon.
-                _ => refused(id, ErrorCode::Busy, 100),
+                Ok(_) if code == ErrorCode::NotReady => answered(id, answer),
+                Ok(Found::Absent(absence)) => refused_for(id, absence),
+                Ok(Found::Uncertified) => refused(id, ErrorCode::Busy, 100),
+                Err(_) => refused(id, ErrorCode::NotReady, 100),
             },
             Err(_) => refused(id, ErrorCode::NotReady, 100),
         }

@@ -2,7 +2,8 @@
 //! there are, and a running hash over them. So this module reads the entries from the blocks that
 //! this replica still has, and on a reopened ledger the older ones from `reopened.redb` (O7).
 
-use crate::api::errors::{self, Reason, refuse};
+use crate::api::blocks::unless_given_up;
+use crate::api::errors;
 use crate::api::service::{Service, with_blocks};
 use quorate_api::v1::{TopicEntry, read_local_request::TopicRead};
 use quorate_crypto::transaction_id;
@@ -46,29 +47,29 @@ impl Service {
         (limit, most_bytes): (usize, usize),
         (length, height): (u64, Seq),
     ) -> Result<Vec<TopicEntry>, Status> {
-        let is_regaining = self.shared.is_regaining_blocks();
-        let (first, has_gap) = (self.first_block()?, self.shared.index_may_have_gap());
+        // A gap may close during the read, so ask before it too.
+        let (before, first) = (self.why_unindexed()?, self.first_block()?);
         let place = |index| -> Result<Option<Place>, Status> {
             let place = self.look_up(|found| found.topic_entry(&read.topic, index))?;
             Ok(place.filter(|(height, ..)| *height >= first))
         };
         let read_bytes = Cell::new(0);
         let batch = |height| {
-            let batch = with_blocks(&self.shared, |blocks| blocks.batch(height))?;
+            let batch = with_blocks(&self.shared, |blocks| blocks.batch(height));
+            let batch = unless_given_up(&self.shared, height, batch)?;
             Ok::<_, Status>(batch.inspect(|batch| read_bytes.set(read_bytes.get() + batch.size())))
         };
         let (mut entries, mut bytes, mut last) = (Vec::new(), 0, LastRead::default());
         let file = self.shared.inherited.look();
         let inherited = |index| self.shared.inherited.entry(&file, &read.topic, index);
-        let mut fault = None;
         for index in (read.from..length).take(limit) {
             let entry = match place(index)? {
                 Some(place) => last
                     .entry(&read.topic, place, batch)?
                     .zip(last.transaction.as_ref())
                     .map(|((id, entry), transaction)| (place.0, id, transaction.sender, entry)),
+                // Damage in that file raises its alarm.
                 None => inherited(index)
-                    .map_err(|error| fault = Some(error))
                     .unwrap_or_default()
                     .map(|old| (old.height, old.transaction, old.sender, old.entry)),
             };
@@ -85,20 +86,24 @@ impl Service {
         // instead of an error.
         let is_indexed = self.shared.status().executed >= height;
         if entries.is_empty() && read.from < length && is_indexed {
-            if let Some(fault) = fault {
-                return Err(refuse(Reason::Unreadable, format!("{fault}: ask another node")));
+            if let Some(alarm) = self.shared.inherited.alarm() {
+                return Err(errors::on_its_way(format_args!("old topic entries, since {}", alarm.text)));
             }
-            if is_regaining {
-                let why = "this replica is still fetching or indexing its old blocks: ask another replica, or try again later";
-                return Err(refuse(Reason::BlockDamaged, why));
+            let absence = self.why_unindexed()?.max(before).ok_or_else(errors::wrong_index)?;
+            if !absence.is_final() {
+                return Err(errors::on_its_way(format_args!(
+                    "the block with entry {} of the topic",
+                    read.from
+                )));
             }
-            // Pruning removes only the oldest entries.
-            if has_gap && (first == Seq::new(1) || (read.from > 0 && place(read.from - 1)?.is_some())) {
-                return Err(errors::damaged(format_args!("it holds entry {} of the topic", read.from)));
-            }
+            // Damaged blocks that were given up may lie among good ones.
+            let first = first.max(self.shared.last_given_up().next());
             let is_inherited = |index| inherited(index).is_ok_and(|old| old.is_some());
-            let is_held = |index| Ok::<_, Status>(place(index)?.is_some() || is_inherited(index));
-            let held = first_held(read.from, length, is_held)?;
+            let is_stored =
+                |index| Ok::<_, Status>(place(index)?.is_some_and(|(height, ..)| height >= first));
+            let held = first_held(read.from, length, |index| {
+                Ok::<_, Status>(is_stored(index)? || is_inherited(index))
+            })?;
             return Err(errors::entry_pruned(read.from, held, first));
         }
         Ok(entries)

@@ -97,11 +97,6 @@ impl Shared {
         self.blocks.with(|blocks| blocks.first()).is_ok_and(|first| self.unindexed() >= first)
     }
 
-    /// Whether a block that this replica cannot find may still be on its way into the store or the index.
-    pub(crate) fn is_regaining_blocks(&self) -> bool {
-        self.history.is_fetching() || self.is_indexing()
-    }
-
     /// Whether the node must repair its state store.
     pub(crate) fn needs_repair(&self) -> bool {
         *self.needs_repair.borrow()

@@ -11,6 +11,7 @@ use quorate_storage::blocks::{Growth, Retention};
 use quorate_system::wall_ms;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -35,7 +36,6 @@ pub(crate) struct DiskSpace {
 impl DiskSpace {
     /// Measures the data directory and its disk. A file that the node adds or removes during the
     /// measurement may or may not be counted.
-    #[allow(clippy::useless_conversion, reason = "the types differ between systems")]
     fn measure(directory: &Path) -> io::Result<Self> {
         let mut used = [("wal", 0), ("blocks", 0), ("state", 0), ("other", 0)];
         for entry in std::fs::read_dir(directory)? {
@@ -49,13 +49,8 @@ impl DiskSpace {
             };
             used[kind].1 += bytes_below(&entry.path())?;
         }
-        let disk = nix::sys::statvfs::statvfs(directory).map_err(io::Error::from)?;
-        let unit = u64::from(disk.fragment_size());
-        Ok(Self {
-            used,
-            free: unit.saturating_mul(u64::from(disk.blocks_available())),
-            disk: unit.saturating_mul(u64::from(disk.blocks())),
-        })
+        let (free, disk) = free_and_size(directory)?;
+        Ok(Self { used, free, disk })
     }
 
     /// Returns a warning for the operator if the disk is nearly full or the directory exceeds
@@ -63,7 +58,7 @@ impl DiskSpace {
     fn alarm(&self, max_bytes: Option<u64>, directory: &Path) -> Option<String> {
         let used: u64 = self.used.iter().map(|(_, bytes)| bytes).sum();
         let place = directory.display();
-        if self.free < MIN_FREE_BYTES.min(self.disk / 20) {
+        if self.free < least_free(self.disk) {
             return Some(format!(
                 "{} are left on the disk of {place}, and a full disk stops this node: make room, or lower storage.retain-days or retain-blocks",
                 in_mib(self.free)
@@ -78,11 +73,25 @@ impl DiskSpace {
     }
 }
 
-/// The room that this process may use on the disk of `path`.
+/// The free space below which the node warns, on a disk of `size` bytes.
+pub(super) fn least_free(size: u64) -> u64 {
+    MIN_FREE_BYTES.min(size / 20)
+}
+
+/// The room that this process may use on the disk of `path`, and the size of that disk.
 #[allow(clippy::useless_conversion, reason = "the types differ between systems")]
-pub(super) fn free_bytes(path: &Path) -> io::Result<u64> {
+pub(super) fn free_and_size(path: &Path) -> io::Result<(u64, u64)> {
     let disk = nix::sys::statvfs::statvfs(path).map_err(io::Error::from)?;
-    Ok(u64::from(disk.fragment_size()).saturating_mul(u64::from(disk.blocks_available())))
+    let bytes = |blocks| u64::from(disk.fragment_size()).saturating_mul(blocks);
+    Ok((bytes(u64::from(disk.blocks_available())), bytes(u64::from(disk.blocks()))))
+}
+
+/// The room that this process may use on the disk of `path`.
+///
+/// # Errors
+/// If the system does not tell.
+pub fn free_bytes(path: &Path) -> io::Result<u64> {
+    Ok(free_and_size(path)?.0)
 }
 
 fn in_mib(bytes: u64) -> String {
@@ -180,6 +189,7 @@ pub(crate) async fn run(watch: Arc<DiskWatch>, shared: Arc<Shared>) {
             }
             Err(_) => return,
         }
+        shared.is_disk_measured.store(true, Ordering::Release);
     }
 }
 

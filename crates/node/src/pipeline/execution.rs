@@ -77,7 +77,7 @@ pub(crate) fn run(
             ExecutionInput::Install(fetched) => {
                 let installed = install(&mut machine, shared, (&state_store, &checkpoints), *fetched);
                 shared.set_proven(machine.height());
-                shared.history.installed();
+                shared.history.installed(machine.height());
                 post(core, CoreInput::Event(installed));
             }
             ExecutionInput::Stop => {

@@ -2,6 +2,7 @@
 //! files, and fetches what is damaged or missing. Another thread answers the same requests of peers.
 //! Neither takes part in the protocol, and both work at a bounded rate.
 
+mod absence;
 mod gap;
 mod keeper;
 mod server;
@@ -10,7 +11,7 @@ pub(crate) mod wire;
 use crate::pipeline::channel::{Sender, lock};
 use crate::pipeline::inputs::{CoreInput, ExecutionInput};
 use crate::pipeline::shared::Shared;
-use quorate_api::condition::alarm;
+use gap::{Gap, Obstacle};
 use quorate_api::v1::Alarm;
 use quorate_network::Network;
 use quorate_storage::blocks::Retention;
@@ -55,16 +56,16 @@ struct Mail {
     /// The peer that the keeper has asked, and the request's id.
     awaited: Option<(ReplicaId, u64)>,
     piece: Option<Piece>,
-    alarm: Option<String>,
+    alarm: Option<Alarm>,
     kept_ahead: Option<KeptAhead>,
     forks: BTreeMap<ReplicaId, Fork>,
     /// The peers that the keeper has not asked about their history since they connected.
     unasked: BTreeSet<ReplicaId>,
-    /// The first block of the store, when the keeper last looked.
-    first: Seq,
+    /// What the store lacked when the keeper last looked.
+    gap: Gap,
+    obstacle: Option<Obstacle>,
+    retention: Retention,
     last_old: Seq,
-    /// Whether the replica expects to get blocks below its first one.
-    is_fetching: bool,
     /// When a peer last supplied a part of a state.
     last_part: Option<Instant>,
 }
@@ -86,11 +87,7 @@ impl History {
 
     /// The oldest block that this replica has.
     pub(crate) fn first_block(&self) -> Seq {
-        lock(&self.mail).first
-    }
-
-    pub(crate) fn is_fetching(&self) -> bool {
-        lock(&self.mail).is_fetching
+        lock(&self.mail).gap.first
     }
 
     /// The highest block that `retain-days` is known not to want.
@@ -108,11 +105,11 @@ impl History {
         lock(&self.mail).last_part = Some(Instant::now());
     }
 
-    /// Reports that a fetched state is installed, and the former blocks are set aside.
-    pub(crate) fn installed(&self) {
+    /// Reports that a fetched state of `height` is installed, and the former blocks are set aside.
+    pub(crate) fn installed(&self, height: Seq) {
         self.knows_kept_blocks.store(false, Ordering::SeqCst);
         *lock(&self.committing) = Seq::ZERO;
-        self.change(|mail| (mail.has_news, mail.is_fetching) = (true, true));
+        self.change(|mail| (mail.has_news, mail.gap.first) = (true, height.next()));
     }
 
     /// Records that `peer` has connected with the version text `version`.
@@ -150,8 +147,11 @@ impl History {
     /// The warnings about this replica's blocks.
     pub(crate) fn alarms(&self) -> [Option<Alarm>; 3] {
         let mail = lock(&self.mail);
-        let gap = mail.alarm.clone().map(|text| Alarm::new(alarm::HISTORY_GAP, text));
-        [mail.forks.values().next().map(Fork::alarm), mail.kept_ahead.map(KeptAhead::alarm), gap]
+        [
+            mail.forks.values().next().map(Fork::alarm),
+            mail.kept_ahead.map(KeptAhead::alarm),
+            mail.alarm.clone(),
+        ]
     }
 }
 

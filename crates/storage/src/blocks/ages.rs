@@ -27,6 +27,24 @@ impl Retention {
         self.blocks.or(self.days.map(|_| 0))
     }
 
+    /// The highest block that this retention is known not to want, or else zero. The arguments are those of
+    /// [`Retention::last_old`].
+    ///
+    /// # Errors
+    /// If `time_of` fails.
+    pub fn last_unwanted(
+        self,
+        (base, tip): (Seq, Seq),
+        time_of: impl FnMut(Seq) -> io::Result<Option<u64>>,
+    ) -> io::Result<Seq> {
+        Ok(self.unwanted_up_to(tip, self.last_old((base, tip), time_of)?))
+    }
+
+    /// Like [`Retention::last_unwanted`], if the result of [`Retention::last_old`] is at hand.
+    pub fn unwanted_up_to(self, tip: Seq, last_old: Seq) -> Seq {
+        self.least_blocks().map_or(Seq::ZERO, |retain| tip.minus(retain)).min(last_old)
+    }
+
     /// The highest block from `base` to `tip` that is known to be older than `days`, or else zero.
     /// Without `days`, no block is too young to go, so the answer is [`Seq::MAX`]. `time_of` is
     /// [`BlockStore::time_of`], and is called about twice for each day that it keeps.

@@ -106,6 +106,24 @@ impl<D: Disk> KeptBlocks<D> {
         from
     }
 
+    /// The heights between which a block of file `number` may lie, even if that file is missing.
+    pub(super) fn room_of(&self, number: u64) -> (Seq, Seq) {
+        let before = self.files.iter().rfind(|file| file.number < number);
+        let after = self.files.iter().find(|file| file.number > number);
+        let from = before.map(|file| file.last.next()).or(self.bases.first().map(Base::first));
+        (from.unwrap_or(Seq::new(1)), after.map_or(Seq::MAX, |file| file.first.previous()))
+    }
+
+    /// The names of the files that have a block from `from` to `to`, or its certificate or hash. Each set's
+    /// base and `*.places` files are named whether they exist or not.
+    pub(super) fn names_for(&self, (from, to): (Seq, Seq)) -> impl Iterator<Item = String> {
+        let files = self.files.iter().filter(move |file| file.reach <= to && file.last >= from);
+        files.flat_map(|file| {
+            let names = [base::NAME.to_owned(), places::name_of(file.number), name_of(file.number)];
+            names.map(|name| name + &file.suffix)
+        })
+    }
+
     /// The height and hash of the last block of `file`, or of the highest one that can be read.
     fn top_of(&self, file: &File) -> io::Result<Option<(Seq, Digest)>> {
         let set = Suffixed(&self.disk, &file.suffix);

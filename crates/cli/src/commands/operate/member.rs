@@ -16,7 +16,7 @@ use crate::failure::{Failure, Result};
 use crate::governance::addresses;
 use crate::governance::documents::MEMBER_WITHDRAW;
 use crate::governance::obstacles::doubts;
-use crate::governance::overrides::{NoQuorum, Overrides};
+use crate::governance::overrides::{Overrides, Risks};
 use crate::governance::progress::{Approval, MEMBER_APPROVE, MEMBER_PROPOSE, NewMembers};
 use crate::governance::proposal::Proposal;
 use crate::governance::raising::standing::of_all_members;
@@ -31,7 +31,7 @@ use crate::options::NodeFile;
 use crate::schema::Schema;
 use clap::Subcommand;
 use documents::{MEMBER_LIST, MEMBER_PROMOTE, MEMBER_READY, MEMBER_REQUEST};
-use quorate_client::governance::{ReadyFrom, Seating, with_addresses};
+use quorate_client::governance::{ChangeError, ReadyFrom, Seating, with_addresses};
 use quorate_client::{Client, Membership, ProvenOutcome};
 use quorate_node::{FileConfig, StoreAt};
 use quorate_types::genesis::address::{api_fault, peer_fault};
@@ -118,7 +118,7 @@ pub(crate) enum Command {
         #[arg(long)]
         faults: Option<u16>,
         #[command(flatten)]
-        no_quorum: NoQuorum,
+        risks: Risks,
         #[command(flatten)]
         wait: Wait,
     },
@@ -183,8 +183,8 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
             let config = context.config_with_keys(&file)?;
             pair::promote(&wait.onto(context).near(&config, true)?, &config).await
         }
-        Command::Remove { name, faults, no_quorum, wait } => {
-            remove(&no_quorum.onto(wait.onto(context)), name, faults).await
+        Command::Remove { name, faults, risks, wait } => {
+            remove(&risks.onto(wait.onto(context)), name, faults).await
         }
         Command::Address { name, peer, api, wait } => address(&wait.onto(context), name, (peer, api)).await,
         Command::Approve { id, ready, wait, overrides } => {
@@ -205,13 +205,17 @@ async fn client(context: &Context) -> Result<Client> {
     as_operator(context).client(None).await
 }
 
-/// Fails if `change` would stop the ledger, unless the user allows that.
+/// Fails if `change` would stop the ledger or lose history, unless the user allows that.
 async fn check_quorum(context: &Context, client: &Client, known: &Membership, change: &Change) -> Result {
-    if context.global.allows_no_quorum {
+    let wider = async { of_all_members(&as_operator(context), client.clone()).await };
+    let checked = match context.global.allows_no_quorum {
+        true => client.access().check_history(known, change, wider).await.map(|()| None),
+        false => client.access().check_quorum(known, change, wider).await,
+    };
+    if context.global.accepts_loss && matches!(checked, Err(ChangeError::LastCopy(_))) {
         return Ok(());
     }
-    let wider = async { of_all_members(&as_operator(context), client.clone()).await };
-    if let Some(roll) = client.access().check_quorum(known, change, wider).await? {
+    if let Some(roll) = checked? {
         let (needed, all, doubts) = (roll.needed, roll.signers.len(), doubts(&roll));
         context.output.note(format!("warning: commits will need {needed} of {all} members, and {doubts}"));
     }

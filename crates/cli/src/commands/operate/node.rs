@@ -1,6 +1,7 @@
 //! `quorate node`: sets up, runs and recovers one node.
 
 pub(super) mod check;
+pub(super) mod history;
 
 use super::member;
 use super::reopened_stores::check_replaceable;
@@ -21,6 +22,8 @@ use quorate_types::ErrorCode;
 use serde::Serialize;
 use std::io::IsTerminal;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
+use std::path::PathBuf;
 use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -81,6 +84,27 @@ pub(crate) enum Node {
     /// The files move into a folder inside the data directory, which may be a mount point or a link.
     /// Nothing is deleted.
     SetAside {
+        #[command(flatten)]
+        file: NodeFile,
+    },
+    /// Give a node old blocks that no member has, from a backup or another node's directory
+    ///
+    /// The node may be running. It verifies the blocks and takes them in the background, and then passes
+    /// them on to the other members. The source is only read.
+    Supply {
+        /// A backup, or the directory of another node of this ledger, such as a removed member
+        source: PathBuf,
+        #[command(flatten)]
+        file: NodeFile,
+    },
+    /// Let a node do without old blocks that nobody has any more
+    ///
+    /// The node may be running. It ends its alarm, and tells clients that these blocks were removed. Nothing is
+    /// deleted, and the node still takes the blocks if it ever gets them.
+    GiveUp {
+        /// The last block to give up, which `quorate why` names
+        #[arg(long, value_name = "BLOCK")]
+        up_to: NonZeroU64,
         #[command(flatten)]
         file: NodeFile,
     },
@@ -306,5 +330,11 @@ const NODE_INIT: Document<Initialised> = Document::new("node.init");
 const NODE_DOWNGRADE: Document<Downgraded> = Document::new("node.downgrade");
 pub(super) const NODE_RECOVER: Document<Recovery> = Document::new("node.recover");
 
-pub(super) const DOCUMENTS: &[Schema] =
-    &[NODE_INIT.schema(), check::NODE_CHECK.schema(), NODE_DOWNGRADE.schema(), NODE_RECOVER.schema()];
+pub(super) const DOCUMENTS: &[Schema] = &[
+    NODE_INIT.schema(),
+    check::NODE_CHECK.schema(),
+    NODE_DOWNGRADE.schema(),
+    NODE_RECOVER.schema(),
+    history::NODE_SUPPLY.schema(),
+    history::NODE_GIVE_UP.schema(),
+];

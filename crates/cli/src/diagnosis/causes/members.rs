@@ -4,7 +4,7 @@ use super::Finding;
 use super::snapshot::{Snapshot, index, indexes};
 use crate::diagnosis::quorum::cause_of;
 use crate::failure::{is_silence, unreachable_fix};
-use quorate_client::condition::{Condition, alarm, why};
+use quorate_client::condition::{Condition, alarm, obstacle, why};
 use quorate_client::v1;
 
 pub(super) fn finding(member: usize, phase: &str, cause: String, action: String) -> Finding {
@@ -170,10 +170,12 @@ impl Snapshot<'_> {
     pub(super) fn of_disks(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for (member, waits) in self.answered() {
-            for alarm in waits.status.iter().flat_map(|status| Condition::of(status).alarms) {
+            let Some(status) = &waits.status else { continue };
+            for alarm in Condition::of(status).alarms {
                 let (phase, action) = advice(&alarm.kind);
                 let cause = format!("{}: {}", self.names[member], alarm.text);
-                findings.push(finding(member, phase, cause, action.to_owned()));
+                let action = past_obstacle(status, &alarm).unwrap_or_else(|| action.to_owned());
+                findings.push(finding(member, phase, cause, action));
             }
         }
         findings
@@ -201,6 +203,22 @@ impl Snapshot<'_> {
 const OLD_ENTRIES_FIX: &str = "replace no other disk yet; the replica fetches these entries by itself. If \
      this stays, copy reopened.redb from another member's data directory, or from a backup: see 'Old topic \
      entries' in docs/operate/troubleshooting.md";
+
+/// The action for a gap that the replica cannot close by itself.
+fn past_obstacle(status: &v1::Status, gap: &v1::Alarm) -> Option<String> {
+    match status.history.as_ref().filter(|_| gap.kind == alarm::HISTORY_GAP)?.obstacle.as_str() {
+        obstacle::NO_ROOM => Some(
+            "free space on its disk, raise storage.max-disk-mib, or keep fewer blocks; the repair then goes on by itself"
+                .to_owned(),
+        ),
+        obstacle::NO_SOURCE => Some(format!(
+            "on its machine, give it the blocks from a backup or from a removed member's directory: quorate node supply \
+             SOURCE --dir DIR. If no copy is left: quorate node give-up --up-to {} --dir DIR",
+            gap.last_height
+        )),
+        _ => None,
+    }
+}
 
 /// The phase and the action for an alarm of this `kind`.
 fn advice(kind: &str) -> (&'static str, &'static str) {

@@ -51,7 +51,7 @@ export async function listedPage(core, gateway, { topic, from, end, height }, si
   }
   const read = () => askLocal(core, gateway, { topicRead: { topic, from, limit } }, signal, check);
   const { page } = await caughtUp(gateway, height, signal, read).catch((error) => {
-    // The entry exists, so the gateway has pruned its block or has joined after it.
+    // The entry exists, so the gateway has pruned its block or has given it up.
     throw hasStatus(error, "NOT_FOUND") ? Object.assign(error, { reason: "ENTRY_PRUNED" }) : error;
   });
   return page;

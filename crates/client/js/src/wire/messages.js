@@ -86,7 +86,9 @@
  *   alarms: string[], rules: RulesStatus[], applicationPanic: ApplicationPanic | null, twoResults: TwoResults | null,
  *   notReady: string, certificateExpiresMs: bigint | null, registry: string, spareOperatorKeys: number | null,
  *   stableCheckpoint: bigint, localCheckpoint: bigint, poolRequests: bigint, pair: PairStatus | null, sealed: boolean,
- *   predecessor: Predecessor | null, alarmDetails: Alarm[], whyKind: string, }} Status
+ *   predecessor: Predecessor | null, alarmDetails: Alarm[], whyKind: string, history: History | null, }} Status
+ * @typedef {{ firstBlock: bigint, firstWanted: bigint, lacking: BlockRange[], obstacle: string, }} History
+ * @typedef {{ first: bigint, last: bigint, }} BlockRange
  * @typedef {{ kind: string, text: string, height: bigint, lastHeight: bigint, peer: string, }} Alarm
  * @typedef {{ state: string, stored: bigint, unreplicatedBlocks: bigint, firstBlock: bigint, }} PairStatus
  * @typedef {{ ledgerId: Uint8Array, endHeight: bigint, openingHeight: bigint, }} Predecessor
@@ -144,16 +146,16 @@
  *   Handover: Handover, GetMembersRequest: GetMembersRequest, Members: Members, Proposal: Proposal,
  *   GetAccessRequest: GetAccessRequest, AccessPage: AccessPage, Access: Access, AccessRole: AccessRole, Grant: Grant,
  *   ClientRights: ClientRights, AccessClient: AccessClient, AccessOperator: AccessOperator,
- *   GetStatusRequest: GetStatusRequest, Status: Status, Alarm: Alarm, PairStatus: PairStatus, Predecessor: Predecessor,
- *   ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus, TwoResults: TwoResults, Side: Side,
- *   PeerStatus: PeerStatus, Traffic: Traffic, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
- *   ViewChangeWait: ViewChangeWait, MembersWait: MembersWait, SuspicionOf: SuspicionOf, TimerLeft: TimerLeft,
- *   LinkState: LinkState, GetActivityRequest: GetActivityRequest, Activity: Activity, SeenStatement: SeenStatement,
- *   ViewEvent: ViewEvent, Limits: Limits, GetGenesisRequest: GetGenesisRequest, Genesis: Genesis,
- *   QueryContractRequest: QueryContractRequest, ContractAnswer: ContractAnswer, ReadSignedRequest: ReadSignedRequest,
- *   Question: Question, Call: Call, SignedAnswer: SignedAnswer, Answer: Answer,
- *   GetContractCallsRequest: GetContractCallsRequest, ContractCalls: ContractCalls, ContractCall: ContractCall,
- *   }} Messages
+ *   GetStatusRequest: GetStatusRequest, Status: Status, History: History, BlockRange: BlockRange, Alarm: Alarm,
+ *   PairStatus: PairStatus, Predecessor: Predecessor, ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus,
+ *   TwoResults: TwoResults, Side: Side, PeerStatus: PeerStatus, Traffic: Traffic, GetWaitsRequest: GetWaitsRequest,
+ *   Waits: Waits, SlotWait: SlotWait, ViewChangeWait: ViewChangeWait, MembersWait: MembersWait,
+ *   SuspicionOf: SuspicionOf, TimerLeft: TimerLeft, LinkState: LinkState, GetActivityRequest: GetActivityRequest,
+ *   Activity: Activity, SeenStatement: SeenStatement, ViewEvent: ViewEvent, Limits: Limits,
+ *   GetGenesisRequest: GetGenesisRequest, Genesis: Genesis, QueryContractRequest: QueryContractRequest,
+ *   ContractAnswer: ContractAnswer, ReadSignedRequest: ReadSignedRequest, Question: Question, Call: Call,
+ *   SignedAnswer: SignedAnswer, Answer: Answer, GetContractCallsRequest: GetContractCallsRequest,
+ *   ContractCalls: ContractCalls, ContractCall: ContractCall, }} Messages
  */
 
 export {};

@@ -10,6 +10,7 @@
 mod climb;
 mod epoch;
 mod error;
+mod last_copy;
 mod members;
 mod quorum;
 mod raises;
@@ -22,6 +23,7 @@ mod versions;
 
 pub use climb::{Hindrance, PATIENT_TRIES, Raised, Step, approve_steps, approving_keys, unapproved};
 pub use error::ChangeError;
+pub use last_copy::LastCopy;
 pub use quorate_types::{Change, Joiner, Member, Pending, Ready, Seat, StoreId};
 pub use quorum::{Presence, Roll};
 pub use raises::{Held, RaiseOutcome, Raises};

@@ -1,8 +1,10 @@
 //! Describes what is wrong with a replica's history, for its alarms.
 
-use quorate_api::condition::alarm;
+use quorate_api::condition::{alarm, obstacle};
 use quorate_api::v1::Alarm;
+use quorate_storage::blocks::Unwanted;
 use quorate_types::Seq;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Instant;
 
@@ -14,14 +16,36 @@ const LISTED_FILES: usize = 4;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Gap {
-    /// The numbers of the damaged block files.
-    pub(super) damaged: Vec<u64>,
-    /// The lowest block that `retain-blocks` wants, or that `retain-days` may want.
-    pub(super) wanted: Seq,
+    /// The numbers of the damaged block files, each with the heights of its first and last block.
+    pub(super) damaged: BTreeMap<u64, (Seq, Seq)>,
+    pub(super) unwanted: Unwanted,
     /// The first block of the store.
     pub(super) first: Seq,
     /// The index may lack the blocks up to this one.
     pub(super) unindexed: Seq,
+}
+
+/// What keeps a replica from closing its gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    NoRoom,
+    NoSource,
+}
+
+impl Obstacle {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::NoRoom => obstacle::NO_ROOM,
+            Self::NoSource => obstacle::NO_SOURCE,
+        }
+    }
+
+    fn text(self) -> &'static str {
+        match self {
+            Self::NoRoom => "the repair has paused until the disk has more room",
+            Self::NoSource => "no other member has them",
+        }
+    }
 }
 
 /// Estimates when a gap will be closed, from how it has shrunk since it was largest.
@@ -50,20 +74,27 @@ impl Progress {
 impl Gap {
     /// How many wanted blocks lie below the first one.
     pub(super) fn missing(&self) -> u64 {
-        self.first.above(self.wanted)
+        self.first.above(self.unwanted.first_wanted())
     }
 
-    /// How many blocks must still be fetched or indexed. See [`Gap::alarm`] for `are_gone`.
-    pub(super) fn blocks(&self, are_gone: bool) -> u64 {
-        self.unindexed.next().above(self.first) + if are_gone { 0 } else { self.missing() }
+    /// How many blocks must still be fetched or indexed.
+    pub(super) fn blocks(&self) -> u64 {
+        self.unindexed.next().above(self.first) + self.missing()
     }
 
-    /// The warning for operators. `are_gone` says that every other member has answered that it
-    /// lacks the missing blocks too. Nobody can then close that gap, so it raises no alarm.
-    pub(super) fn alarm(&self, are_gone: bool, outlook: Option<String>) -> Option<String> {
+    /// The damaged files that the operator has not given up, each with its last block.
+    pub(super) fn awaited_files(&self) -> impl Iterator<Item = (u64, Seq)> {
+        let given_up = self.unwanted.given_up;
+        let files = self.damaged.iter().map(|(file, (_, last))| (*file, *last));
+        files.filter(move |(_, last)| *last > given_up || given_up == Seq::ZERO)
+    }
+
+    /// The warning for operators. `progress` comes from [`Progress::observe`].
+    pub(super) fn alarm(&self, obstacle: Option<Obstacle>, progress: Option<String>) -> Option<Alarm> {
         let mut parts = Vec::new();
-        let listed: Vec<String> = self.damaged.iter().take(LISTED_FILES).map(u64::to_string).collect();
-        match (listed.join(", "), self.damaged.len()) {
+        let (files, mut ends): (Vec<u64>, Vec<Seq>) = self.awaited_files().unzip();
+        let listed: Vec<String> = files.iter().take(LISTED_FILES).map(u64::to_string).collect();
+        match (listed.join(", "), files.len()) {
             (_, 0) => {}
             (file, 1) => parts.push(format!("block file {file} is damaged")),
             (files, ..=LISTED_FILES) => parts.push(format!("block files {files} are damaged")),
@@ -71,14 +102,19 @@ impl Gap {
                 parts.push(format!("block files {files} and {} more are damaged", all - LISTED_FILES))
             }
         }
-        if self.missing() > 0 && !are_gone {
-            parts.push(format!("blocks {} to {} are missing", self.wanted, self.first.previous()));
+        if self.missing() > 0 {
+            let (from, to) = (self.unwanted.first_wanted(), self.first.previous());
+            parts.push(format!("blocks {from} to {to} are missing"));
+            ends.push(to);
         }
         if self.unindexed >= self.first {
             parts.push(format!("blocks {} to {} are not indexed yet", self.first, self.unindexed));
         }
+        let outlook = obstacle.map(|obstacle| obstacle.text().to_owned()).or(progress);
         let outlook = outlook.map(|outlook| format!(" ({outlook})")).unwrap_or_default();
-        (!parts.is_empty()).then(|| format!("{HISTORY_GAP}: {}{outlook}", parts.join(", and ")))
+        let text = format!("{HISTORY_GAP}: {}{outlook}", parts.join(", and "));
+        let last_height = ends.into_iter().max().unwrap_or_default().get();
+        (!parts.is_empty()).then(|| Alarm { last_height, ..Alarm::new(alarm::HISTORY_GAP, text) })
     }
 }
 
@@ -130,10 +166,9 @@ mod tests {
     fn the_alarm_says_what_is_left_and_how_long_that_takes() {
         let (mut progress, start) = (Progress::default(), Instant::now());
         let mut alarm = |first, unindexed, seconds| {
-            let (wanted, first, unindexed) = (Seq::new(1), Seq::new(first), Seq::new(unindexed));
-            let gap = Gap { damaged: Vec::new(), wanted, first, unindexed };
-            let outlook = progress.observe(gap.blocks(false), start + Duration::from_secs(seconds));
-            gap.alarm(false, outlook).map(|text| text[HISTORY_GAP.len()..].to_owned())
+            let gap = Gap { first: Seq::new(first), unindexed: Seq::new(unindexed), ..Gap::default() };
+            let outlook = progress.observe(gap.blocks(), start + Duration::from_secs(seconds));
+            gap.alarm(None, outlook).map(|alarm| alarm.text[HISTORY_GAP.len()..].to_owned())
         };
         assert_eq!(alarm(1, 0, 0), None);
         assert_eq!(alarm(1_001, 1_000, 50).unwrap(), ": blocks 1 to 1000 are missing");
@@ -143,5 +178,21 @@ mod tests {
         assert_eq!(alarm(1, 750, 150).unwrap(), quarter);
         assert_eq!(alarm(1, 0, 450), None);
         assert_eq!(alarm(1, 20, 500).unwrap(), ": blocks 1 to 20 are not indexed yet");
+    }
+
+    #[test]
+    fn the_alarm_lasts_until_the_blocks_are_given_up() {
+        let alarm = |pruned, given_up| {
+            let unwanted = Unwanted { pruned: Seq::new(pruned), given_up: Seq::new(given_up) };
+            let damaged = BTreeMap::from([(7, (Seq::new(41), Seq::new(60)))]);
+            let gap = Gap { damaged, unwanted, first: Seq::new(41), unindexed: Seq::ZERO };
+            let alarm = gap.alarm(Some(Obstacle::NoSource), None)?;
+            Some((alarm.text[HISTORY_GAP.len()..].to_owned(), alarm.last_height))
+        };
+        let both = ": block file 7 is damaged, and blocks 11 to 40 are missing (no other member has them)";
+        assert_eq!(alarm(10, 5), Some((both.to_owned(), 60)));
+        assert_eq!(alarm(5, 10), Some((both.to_owned(), 60)));
+        assert_eq!(alarm(0, 59).unwrap().0, ": block file 7 is damaged (no other member has them)");
+        assert_eq!(alarm(0, 60), None);
     }
 }

@@ -5,8 +5,9 @@ mod forks;
 mod indexing;
 mod old_entries;
 mod own_blocks;
+mod repairing;
 
-use super::gap::{Gap, Progress};
+use super::gap::{Gap, Obstacle, Progress};
 use super::wire::{Ask, FEATURE, Frame, PIECE_BYTES, Subject};
 use super::{BYTES_PER_SECOND, Mail};
 use crate::diagnostics::fatal::disk_failed;
@@ -17,8 +18,7 @@ use crate::pipeline::rules::has_feature;
 use crate::pipeline::shared::Shared;
 use quorate_crypto::header_hash;
 use quorate_network::Network;
-use quorate_pbft::Phase;
-use quorate_storage::blocks::{self, Extended, Keeper, Mended, OldBlock, Retention, Wanted};
+use quorate_storage::blocks::{self, Keeper, OldBlock, Retention, Supplied, Unwanted, Wanted};
 use quorate_storage::index::stored_entries;
 use quorate_storage::state::is_damage;
 use quorate_storage::{BlockStore, Handovers, RealDisk, StoredBlock};
@@ -36,6 +36,8 @@ const REST_FACTOR: u32 = 20;
 const REST: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(24 * 3_600));
 /// The shortest and the longest pause after an attempt that has left a gap.
 const RETRY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(600));
+/// The longest such pause if the disk had no room, since nothing announces that it has some again.
+const ROOM_RETRY: Duration = Duration::from_secs(20);
 /// How long a peer may take to begin its answer. It gets one more second for each MiB.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A peer that has lied or has not answered is asked last for this long.
@@ -57,6 +59,7 @@ pub(super) struct HistoryKeeper {
     /// The certificate of the stable checkpoint with which the run began.
     stable: Option<BlockCertificate>,
     own: own_blocks::OwnBlocks,
+    supplied: Option<Supplied>,
     entries: old_entries::EntriesSchedule,
     /// The peers whose history has not been compared with the own one since they connected.
     uncompared: BTreeSet<ReplicaId>,
@@ -66,10 +69,10 @@ pub(super) struct HistoryKeeper {
     gap: Gap,
     progress: Progress,
     looked: Instant,
-    /// The first block at the time when no other member had the block before it.
-    gone_below: Option<Seq>,
-    /// The first block at the time when an attempt to fetch earlier ones failed.
-    unsupplied: Option<Seq>,
+    /// What has ended the latest attempt to close the gap.
+    obstacle: Option<Obstacle>,
+    /// Whether some work has found the disk too full since that attempt began.
+    lacks_room: bool,
     /// Whether every other member answered the latest fetch without the wanted block.
     all_lack: bool,
     /// The rate of the present work in bytes a second, and when the work so far is paid for.
@@ -101,6 +104,7 @@ impl HistoryKeeper {
         stable: Option<BlockCertificate>,
     ) -> Self {
         let now = Instant::now();
+        lock(&shared.history.mail).retention = retention;
         let mut keeper = Self {
             shared,
             network,
@@ -108,6 +112,7 @@ impl HistoryKeeper {
             execution,
             stable,
             own: own_blocks::OwnBlocks::new(now),
+            supplied: None,
             entries: Default::default(),
             uncompared: BTreeSet::new(),
             retention,
@@ -115,8 +120,8 @@ impl HistoryKeeper {
             gap: Gap::default(),
             progress: Progress::default(),
             looked: now,
-            gone_below: None,
-            unsupplied: None,
+            obstacle: None,
+            lacks_room: false,
             all_lack: false,
             pace: (BYTES_PER_SECOND, now),
             turns: BTreeMap::new(),
@@ -158,7 +163,8 @@ impl HistoryKeeper {
             let _ = self.compare_histories();
             shared.history.change(|mail| mail.unasked.clone_from(&mail.arrived));
             self.keep_old_entries();
-            if self.gap.first != tried.first || self.gap.damaged != tried.damaged {
+            let has_new_supply = self.look_for_supply();
+            if has_new_supply || self.gap.first != tried.first || self.gap.damaged != tried.damaged {
                 (next_repair, pause) = (Instant::now(), RETRY.0);
             } else if has_new_peer {
                 // A peer that reconnects all the time must not keep this thread busy.
@@ -168,7 +174,8 @@ impl HistoryKeeper {
             if Instant::now() >= next_repair {
                 tried = self.gap.clone();
                 is_busy = self.repair();
-                pause = if is_busy { RETRY.0 } else { (2 * pause).min(RETRY.1) };
+                let longest = if self.obstacle == Some(Obstacle::NoRoom) { ROOM_RETRY } else { RETRY.1 };
+                pause = if is_busy { RETRY.0 } else { (2 * pause).min(longest) };
                 next_repair = Instant::now() + if is_busy { Duration::ZERO } else { pause / 2 };
             }
             is_busy |= self.index_lacking_blocks();
@@ -186,39 +193,38 @@ impl HistoryKeeper {
 
     /// Reads the gap from the store, and publishes it.
     fn look(&mut self) -> io::Result<()> {
-        let known = self.gap.damaged.clone();
-        let (damaged, first, tip) = self.with_store(|blocks| {
-            if blocks.damaged_files() != known {
+        let known = Vec::from_iter(self.gap.damaged.keys().copied());
+        let (damaged, first, tip, given_up) = self.with_store(|blocks| {
+            let files = blocks.damaged_files();
+            if files != known {
                 blocks.store_damaged_files()?;
             }
-            Ok((blocks.damaged_files(), blocks.first(), blocks.tip()))
+            let damaged = BTreeMap::from_iter(files.into_iter().map(|file| (file, blocks.heights_in(file))));
+            Ok((damaged, blocks.first(), blocks.tip(), blocks.given_up()?))
         })?;
-        for file in damaged.iter().filter(|file| !known.contains(file)) {
+        for file in damaged.keys().filter(|file| !known.contains(file)) {
             tracing::error!(
                 event = "blocks_damaged",
                 file,
                 "block file {file} is damaged: this replica keeps its good blocks, and fetches the others from its peers"
             );
         }
-        let retained = self.retention.least_blocks().map_or(Seq::ZERO, |retain| tip.minus(retain));
-        let retained = retained.min(self.find_last_old(first, tip)?);
-        let wanted = retained.max(self.shared.opening().unwrap_or_default()).next();
+        self.find_last_old(first, tip)?;
+        let unwanted = Unwanted { given_up, ..self.shared.unwanted(tip) };
         let unindexed = self.shared.unindexed();
-        (self.gap, self.looked) = (Gap { damaged, wanted, first, unindexed }, Instant::now());
-        self.shared.metrics.history_gap(self.gap.damaged.len(), self.gap.blocks(false));
-        let are_gone = self.gone_below == Some(first);
-        let outlook = self.progress.observe(self.gap.blocks(are_gone), self.looked);
-        let kept_ahead = self.kept_ahead();
+        (self.gap, self.looked) = (Gap { damaged, unwanted, first, unindexed }, Instant::now());
+        self.shared.metrics.history_gap(self.gap.awaited_files().count(), self.gap.blocks());
+        let progress = self.progress.observe(self.gap.blocks(), self.looked);
+        let (alarm, kept_ahead) = (self.gap.alarm(self.obstacle, progress), self.kept_ahead());
         let mut mail = lock(&self.shared.history.mail);
-        mail.kept_ahead = kept_ahead;
-        mail.is_fetching = self.gap.missing() > 0 && self.unsupplied != Some(first);
-        (mail.alarm, mail.first) = (self.gap.alarm(are_gone, outlook), first);
+        (mail.obstacle, mail.kept_ahead) = (self.obstacle.filter(|_| alarm.is_some()), kept_ahead);
+        (mail.alarm, mail.gap) = (alarm, self.gap.clone());
         Ok(())
     }
 
     /// Finds and publishes the highest block that `retain-days` does not want. Locks the store for one
     /// read at a time, so that execution goes on.
-    fn find_last_old(&mut self, first: Seq, tip: Seq) -> io::Result<Seq> {
+    fn find_last_old(&mut self, first: Seq, tip: Seq) -> io::Result<()> {
         let (retention, aged, mut old) = (self.retention, self.aged, self.shared.history.last_old());
         let mut time_of = |height: Seq| self.with_store(|blocks| blocks.time_of(height));
         let time = if retention.days.is_some() { time_of(tip)? } else { None };
@@ -228,7 +234,7 @@ impl HistoryKeeper {
         }
         self.aged = period;
         lock(&self.shared.history.mail).last_old = old;
-        Ok(old)
+        Ok(())
     }
 
     /// Runs `work` with its own handle on the directory of the blocks, at `rate` bytes a second.
@@ -241,63 +247,13 @@ impl HistoryKeeper {
         let directory = self.shared.directory.with(|directory| directory.blocks()).ok()?;
         self.pace.0 = rate;
         let done = RealDisk::open(&directory).and_then(|mut disk| work(&mut disk, self));
+        self.lacks_room |= done.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::StorageFull);
         if let Err(error) = &done
             && !matches!(error.kind(), io::ErrorKind::Interrupted | io::ErrorKind::NotConnected)
         {
             tracing::warn!(event = "history_work_failed", %error, "cannot check or repair old blocks at present: {error}");
         }
         done.ok()
-    }
-
-    /// Tries to close each gap, and returns whether that has led anywhere.
-    fn repair(&mut self) -> bool {
-        let mut is_further = false;
-        // A block proves the one before it, so the newest file comes first.
-        for file in self.gap.damaged.clone().into_iter().rev() {
-            match self.work(BYTES_PER_SECOND, |disk, keeper| blocks::mend(disk, keeper, file)) {
-                Some(Mended::Whole { fetched }) => {
-                    tracing::info!(
-                        event = "blocks_mended",
-                        file,
-                        fetched,
-                        "block file {file} is whole again; blocks from peers: {fetched}"
-                    );
-                    is_further = true;
-                }
-                Some(Mended::Lacks { height, lost }) => {
-                    tracing::warn!(event = "blocks_unavailable", file, %height, lost, "no peer has supplied block {height}; unreadable blocks in block file {file}: {lost}");
-                }
-                None => {}
-            }
-        }
-        self.extend() || is_further
-    }
-
-    /// Fetches one file of the missing blocks below the first one.
-    fn extend(&mut self) -> bool {
-        let Gap { wanted, first, .. } = self.gap;
-        if self.gap.missing() == 0 {
-            return false;
-        }
-        // A replica that is catching up may install a state, which drops all its blocks.
-        if self.shared.status().phase == Phase::CatchingUp || self.shared.disk_alarm().is_some() {
-            self.shared.history.wait(Instant::now() + LOOK_INTERVAL, |_| false);
-            return self.shared.disk_alarm().is_none();
-        }
-        *lock(&self.shared.history.committing) = Seq::ZERO;
-        let extended = self.work(BYTES_PER_SECOND, |disk, keeper| blocks::extend(disk, keeper, wanted));
-        if extended != Some(Extended::Further) {
-            self.unsupplied = Some(first);
-        }
-        if extended == Some(Extended::Lacks) && self.all_lack && self.gone_below.replace(first) != Some(first)
-        {
-            tracing::warn!(event = "blocks_unavailable", %first, "no other member has the blocks below {first}; to read them, use a backup");
-        }
-        if self.look().is_ok() && self.gap.first < first {
-            let first = self.gap.first;
-            tracing::info!(event = "blocks_fetched", %first, "this replica has fetched old blocks, and has the blocks from {first} on");
-        }
-        extended == Some(Extended::Further)
     }
 
     /// Checks the other files, and lists the block files. The pass begins at an arbitrary file, so
@@ -422,15 +378,17 @@ impl Keeper<RealDisk> for HistoryKeeper {
     }
 
     fn fetch(&mut self, wanted: &Wanted) -> io::Result<Option<Vec<OldBlock>>> {
-        let own = self.own.kept.as_ref().map(|kept| kept.answer(wanted)).transpose()?;
-        if let Some(own) = own.filter(|own| wanted.is_met_by(own) && self.is_true(wanted, own)) {
+        let answers =
+            self.local_blocks().map(|local| local.answer(wanted)).collect::<io::Result<Vec<_>>>()?;
+        if let Some(own) = answers.into_iter().find(|own| wanted.is_met_by(own) && self.is_true(wanted, own))
+        {
             return self.pace(0).map(|()| Some(own));
         }
+        self.all_lack = false;
         let mut unheard: BTreeSet<ReplicaId> = self.shared.other_members().collect();
         if lock(&self.shared.history.mail).peers.is_empty() && !unheard.is_empty() {
             return Err(io::ErrorKind::NotConnected.into());
         }
-        self.all_lack = false;
         for peer in self.peers_with(FEATURE) {
             let began = Instant::now();
             let answer = self.ask_for_blocks(peer, wanted)?;

@@ -7,7 +7,7 @@ use super::{addresses, bad_address, client, pair, propose, ready, store};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::current;
-use crate::governance::overrides::NoQuorum;
+use crate::governance::overrides::Risks;
 use crate::governance::wait::Wait;
 use crate::lookalikes::look;
 use crate::names::{check_new, word, words};
@@ -58,7 +58,7 @@ pub(crate) struct Add {
     #[arg(long, value_name = "TEXT")]
     ready: Option<String>,
     #[command(flatten)]
-    no_quorum: NoQuorum,
+    risks: Risks,
     #[command(flatten)]
     wait: Wait,
 }
@@ -151,7 +151,7 @@ pub(super) fn print_request(
 
 /// `member add`.
 pub(super) async fn add(context: &Context, add: Add) -> Result {
-    let context = &add.no_quorum.onto(add.wait.onto(context));
+    let context = &add.risks.onto(add.wait.onto(context));
     let given = add.ready.as_deref().map(ready::from_text).transpose()?;
     let config = add.request.is_none().then(|| context.config_with_keys(&add.node.file)).transpose()?;
     let context =

@@ -1,6 +1,6 @@
 //! Why a change of the members or the rules was not made.
 
-use super::{Hindrance, Roll, RulesReport};
+use super::{Hindrance, LastCopy, Roll, RulesReport};
 use crate::raises::RaiseRefusal;
 use crate::{ClientError, NotCommitted};
 use quorate_types::{ErrorCode, LedgerTime, PublicKey, TransactionId};
@@ -31,6 +31,9 @@ pub enum ChangeError {
     /// Too few members would vote after the change.
     #[error("the members that vote now would be no quorum, so the ledger would stop")]
     NoQuorum(Roll),
+    /// The member that would leave may have the only copy of history that a remaining member wants.
+    #[error("{} may have the last copy of {}", .0.leaver, .0.subject())]
+    LastCopy(LastCopy),
     /// No gateway runs on the data directory.
     #[error("the node that uses this directory does not answer")]
     NodeAway,
@@ -108,6 +111,7 @@ impl ChangeError {
             Self::Partly { cause, .. } => cause.code(),
             Self::OnlyMember
             | Self::NoQuorum(_)
+            | Self::LastCopy(_)
             | Self::NodeAway
             | Self::NodeBehind { .. }
             | Self::NoReady { .. } => ErrorCode::NotReady,

@@ -18,7 +18,7 @@ impl Access<'_> {
     /// from the membership of [`Access::current`]. The outcome is as for [`Access::propose`].
     ///
     /// # Errors
-    /// If the change would stop the ledger or swap a pair, or its new node is not ready.
+    /// If the change would stop the ledger, lose history or swap a pair, or its new node is not ready.
     pub async fn propose_members(&self, change: &Change, ready: &ReadyFrom) -> Result<Outcome> {
         self.ready(change, ready).await?;
         self.check_members(&self.current().await?.membership().await?, change).await?;

@@ -3,12 +3,13 @@
 
 use super::{ChangeError, Result, Seating, statuses, with_addresses};
 use crate::{Access, Client, Membership, v1};
+use futures_util::FutureExt;
 use quorate_types::{Change, Quorums};
 use std::time::{Duration, Instant};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the nodes get to connect again, as they must at the beginning of an epoch.
-const RECONNECT_TIME: Duration = Duration::from_secs(2);
+pub(super) const RECONNECT_TIME: Duration = Duration::from_secs(2);
 /// For almost this long, a node still reports a peer as connected that has died.
 const HEARSAY_TIME: Duration = Duration::from_secs(6);
 
@@ -38,7 +39,7 @@ pub enum Presence {
 
 impl Presence {
     /// The best report counts, so that a member cannot prevent its removal by answering for others.
-    fn of(name: &str, statuses: &[v1::Status]) -> Self {
+    pub(super) fn of(name: &str, statuses: &[v1::Status]) -> Self {
         let own = statuses.iter().filter(|status| status.node == name).map(|own| {
             let needs_peers = own.quorum > 1 || own.state == "standby";
             match own.state.as_str() {
@@ -88,12 +89,24 @@ pub struct Roll {
 }
 
 impl Access<'_> {
-    /// Checks that the ledger goes on after `change`. Returns the roll if a quorum will need a member that is
-    /// not known to vote yet. If some members do not answer, awaits `wider`, a client that reaches more of them.
+    /// Checks that the ledger goes on after `change`, and then [its history](Access::check_history). Returns the
+    /// roll if a quorum will need a member that is not known to vote yet. If some members do not answer, awaits
+    /// `wider`, a client that reaches more of them.
     ///
     /// # Errors
-    /// If `change` would stop the ledger.
+    /// If `change` would stop the ledger, or take away the last copy of some blocks.
     pub async fn check_quorum(
+        &self,
+        known: &Membership,
+        change: &Change,
+        wider: impl Future<Output = Client>,
+    ) -> Result<Option<Roll>> {
+        let wider = wider.shared();
+        let roll = self.check_votes(known, change, wider.clone()).await?;
+        self.check_history(known, change, wider).await.map(|()| roll)
+    }
+
+    async fn check_votes(
         &self,
         known: &Membership,
         change: &Change,
@@ -137,18 +150,24 @@ impl Access<'_> {
     }
 }
 
+/// The statuses of the gateways that serve the client's ledger.
+pub(super) async fn own_statuses(client: &Client) -> Vec<v1::Status> {
+    let (mut statuses, ledger) = (statuses(client).await, client.trust().ledger());
+    statuses.retain(|status| status.ledger_id == ledger.0);
+    statuses
+}
+
 /// Calls the roll until it shows a quorum, or until more time would not change it.
 async fn settled<'a>(
     client: &Client,
     widen: impl Future<Output = Client>,
     outlook: &Outlook<'a>,
 ) -> (Vec<(Presence, &'a str)>, Presence) {
-    let (begun, ledger, mut wider) = (Instant::now(), client.trust().ledger(), None);
+    let (begun, mut wider) = (Instant::now(), None);
     let mut widen = Some(widen);
     loop {
         let waited = begun.elapsed();
-        let mut statuses = statuses(wider.as_ref().unwrap_or(client)).await;
-        statuses.retain(|status| status.ledger_id == ledger.0);
+        let statuses = own_statuses(wider.as_ref().unwrap_or(client)).await;
         let (roll, weakest) = outlook.roll(&statuses);
         let is_unasked =
             roll.iter().any(|(presence, _)| [Presence::Heard, Presence::Away].contains(presence));

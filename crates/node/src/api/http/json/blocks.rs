@@ -67,11 +67,11 @@ pub(super) struct Since {
     path = "/v1/events",
     params(Since, ("last-event-id" = Option<u64>, Header, description = "the height of the last block received")),
     responses(
-        (status = 200, body = Block, content_type = "text/event-stream"),
+        (status = 200, body = Block, content_type = "text/event-stream", description = "if the first block is on its way to this replica, an EventSource gets only the event `end`, and reconnects"),
         (status = 204, description = "an EventSource asked for a block that this replica has removed; this status tells the EventSource not to reconnect, and the header `quorate-error` says why"),
         (status = 400, body = Problem, content_type = problem::TYPE),
         (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica has removed the first block"),
-        (status = 503, body = Problem, content_type = problem::TYPE)
+        (status = 503, body = Problem, content_type = problem::TYPE, description = "the replica is not ready, or the first block is on its way to it (Q0503)")
     )
 )]
 pub(super) async fn events(
@@ -86,19 +86,20 @@ pub(super) async fn events(
     let held = service.slowly(move |service| {
         let (state, _) = service.begin_read()?;
         let first = Seq::new(first.unwrap_or(state.height.next().get()));
-        let lacks = service.is_pruned(first).then(|| lacks(&service.shared, tonic::Code::NotFound, first));
+        let is_missing = first < service.first_block()?;
+        let lacks = is_missing.then(|| lacks(&service.shared, (tonic::Code::NotFound, first)));
         Ok::<_, Status>((first.get(), lacks, origin(service, state, first)?))
     });
     let (first, lacks, origin) = held.await?;
     if let Some(status) = lacks {
-        let why = status.message();
-        // Retrying cannot bring back a pruned block. The status 204 tells a browser's EventSource
-        // not to connect again.
-        return if is_event_source(&headers) && status.code() == tonic::Code::NotFound {
-            Ok((StatusCode::NO_CONTENT, [("quorate-error", format!("{}: {why}", ErrorCode::Pruned.code()))])
-                .into_response())
-        } else {
-            Err(status.into())
+        // An EventSource connects again after a stream has ended, but never after another status than 200.
+        return match status.code() {
+            _ if !is_event_source(&headers) => Err(status.into()),
+            tonic::Code::NotFound => {
+                let why = format!("{}: {}", ErrorCode::Pruned.code(), status.message());
+                Ok((StatusCode::NO_CONTENT, [("quorate-error", why)]).into_response())
+            }
+            _ => Ok(event_stream(last_words(&status).into())),
         };
     }
     let place = service.subscriber_place(first)?;
@@ -112,16 +113,23 @@ pub(super) async fn events(
         };
         Some((Ok::<_, Infallible>(event), blocks))
     });
+    Ok(event_stream(Body::from_stream(events.fuse())))
+}
+
+fn event_stream(events: Body) -> Response {
     let headers = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-cache")];
     // Without the last header, nginx holds events back until its buffer is full.
-    Ok((headers, [("x-accel-buffering", "no")], Body::from_stream(events.fuse())).into_response())
+    (headers, [("x-accel-buffering", "no")], events).into_response()
 }
 
 /// The event that says why a stream ends.
 fn last_words(status: &Status) -> Bytes {
     let why = status.message().replace(quorate_types::text_file::is_control, " ");
-    let is_pruned = status.code() == tonic::Code::OutOfRange;
-    let code = if is_pruned { format!(" ({})", ErrorCode::Pruned.code()) } else { String::new() };
+    let code = match status.code() {
+        tonic::Code::OutOfRange => format!(" ({})", ErrorCode::Pruned.code()),
+        tonic::Code::DataLoss => format!(" ({})", ErrorCode::NotReady.code()),
+        _ => String::new(),
+    };
     format!("event: end\ndata: {why}{code}\n\n").into()
 }
 

@@ -179,6 +179,7 @@ impl From<tonic::Status> for Problem {
             Some(
                 reason @ (Reason::BlockPruned
                 | Reason::EntryPruned
+                | Reason::BlockDamaged
                 | Reason::NoBlock
                 | Reason::MissingRight
                 | Reason::NotRegistered),

@@ -57,7 +57,7 @@ impl HistoryKeeper {
             let durable = shared.status().local_checkpoint.max(stored.unwrap_or_default());
             shared
                 .blocks
-                .with(|store| kept.remove_spare(store, self.gap.wanted, durable))
+                .with(|store| kept.remove_spare(store, self.gap.unwanted.pruned.next(), durable))
                 .unwrap_or(Ok(()))?;
         }
         self.own.kept.take_if(|kept| kept.extent().is_none());
