@@ -259,7 +259,7 @@ impl Client {
         // A receipt may take long to arrive. But once f + 1 gateways have none, a gateway that is
         // still sending must finish by `end`, or it could hold this call.
         let (end, mut lacking) = (deadline_after(wait) + 2 * ANSWER_MARGIN, 0);
-        let (mut forbidding, mut lie, mut awaiting) = (0, None, Vec::new());
+        let (mut forbidding, mut lie, mut awaiting, mut denying) = (0, None, Vec::new(), 0);
         loop {
             let answer = if lacking < self.pool.weak_quorum() {
                 asked.next().await
@@ -268,6 +268,10 @@ impl Client {
             };
             let Some(answer) = answer else { break };
             lacking += usize::from(answer.is_ok());
+            denying += usize::from(answer.as_ref().is_ok_and(|outcome| {
+                let lacks_block = |code| outcome.is_unknown_for(code) || outcome.code() == Some(code);
+                !lacks_block(ErrorCode::Pruned) && !lacks_block(ErrorCode::NotReady)
+            }));
             match answer {
                 Ok(outcome) if outcome.is_unknown_for(ErrorCode::NotReady) => awaiting.push(outcome),
                 // Keep an earlier refusal, which is more informative than `Unknown`. For example,
@@ -297,7 +301,7 @@ impl Client {
                 Err(_) => last = answer,
             }
         }
-        let may_come = may_come(&self.trust().members().quorums(), awaiting.len(), lacking - awaiting.len());
+        let may_come = may_come(&self.trust().members().quorums(), awaiting.len(), denying);
         let last = awaiting.pop().filter(|_| may_come).map_or(last, Ok);
         // A transaction that is still pending stays unknown, whatever a liar says.
         lie.filter(|_| !matches!(last, Ok(Outcome::Unknown { .. }))).map_or(last, Err)

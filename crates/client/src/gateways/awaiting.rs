@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// Whether a block may still come, if `awaiting` gateways say so, and `denying` ones give a final answer.
+/// Whether a block may still come, if `awaiting` gateways say so, and `denying` ones contradict them.
 /// The word of one gateway is enough, unless a quorum contradicts it and it may be a lie.
 pub(crate) fn may_come(quorums: &Quorums, awaiting: usize, denying: usize) -> bool {
     awaiting >= quorums.weak() || (awaiting > 0 && denying < quorums.strong())
@@ -24,6 +24,9 @@ pub(crate) fn may_come(quorums: &Quorums, awaiting: usize, denying: usize) -> bo
 pub(crate) struct Lacking {
     /// What each gateway has said that awaits a block.
     awaiting: Vec<String>,
+    /// How many have pruned it. Each node has its own retention, so they contradict no other.
+    pruning: usize,
+    /// How many know of no such thing.
     denying: usize,
 }
 
@@ -32,6 +35,7 @@ impl Lacking {
     pub(crate) fn count(&mut self, error: &ClientError) {
         match error {
             ClientError::Unreachable(why) if error.is_on_its_way() => self.awaiting.push(why.clone()),
+            ClientError::NotFound(_) if error.is_pruned() => self.pruning += 1,
             ClientError::NotFound(_) => self.denying += 1,
             _ => {}
         }
@@ -39,7 +43,7 @@ impl Lacking {
 
     /// How many gateways have said that they lack it.
     pub(crate) fn gateways(&self) -> usize {
-        self.awaiting.len() + self.denying
+        self.awaiting.len() + self.pruning + self.denying
     }
 
     /// The error to report if a block is on its way. It quotes no gateway that has pruned the block, since

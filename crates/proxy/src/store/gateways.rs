@@ -3,6 +3,7 @@
 use super::ledger::{Block, Executed, Facts, Fate, Feed, Gap, Ledger, Point, State, Terms, Unsigned};
 use super::{Error, StartError, Store};
 use crate::judge::Source;
+use quorate_client::governance::statuses;
 use quorate_client::{Blocks, Client, ClientError, Denial, Outcome, SignFault, transaction_id};
 use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head, max_payload};
 use quorate_types::roles::{KeyRange, Rights, RoleKey};
@@ -52,7 +53,7 @@ fn rules_in(leaf: Option<&[u8]>) -> &'static rules::RuleSet {
 }
 
 impl Ledger for Client {
-    type Feed = Blocks;
+    type Feed = BlockFeed;
     type Signed = SignedTransaction;
 
     fn facts(&self) -> Facts {
@@ -89,8 +90,8 @@ impl Ledger for Client {
         Ok(State { height: height.get(), leaves })
     }
 
-    fn follow(&self, from: u64) -> Blocks {
-        self.blocks(from)
+    fn follow(&self, from: u64) -> BlockFeed {
+        BlockFeed { blocks: self.blocks(from), client: self.clone(), next: from }
     }
 
     async fn sign_bundle(&self, payload: Vec<u8>) -> Result<(TransactionId, SignedTransaction), Unsigned> {
@@ -155,14 +156,35 @@ impl Ledger for Client {
     }
 }
 
-impl Feed for Blocks {
+pub(crate) struct BlockFeed {
+    blocks: Blocks,
+    client: Client,
+    /// The height of the next block.
+    next: u64,
+}
+
+impl BlockFeed {
+    /// Whether a quorum of gateways does without the next block. The mirror can go on from a download, so one
+    /// gateway that only promises the block must not hold it up.
+    async fn is_pruned_by_quorum(&self) -> bool {
+        let histories = statuses(&self.client).await.into_iter().filter_map(|status| status.history);
+        let pruning = histories.filter(|history| self.next < history.first_block.min(history.first_wanted));
+        let quorums = self.client.trust().members().quorums();
+        pruning.count()
+            >= quorums.strong().max(self.client.endpoints().count().saturating_sub(quorums.faults().into()))
+    }
+}
+
+impl Feed for BlockFeed {
     async fn next_block(&mut self) -> Result<Block, Gap> {
-        match self.next().await {
-            Ok(block) => Ok(Block {
-                height: block.header.height.get(),
-                bundles: block.transactions.into_iter().filter_map(executed).collect(),
-            }),
+        match self.blocks.next().await {
+            Ok(block) => {
+                self.next = block.header.height.next().get();
+                let bundles = block.transactions.into_iter().filter_map(executed).collect();
+                Ok(Block { height: block.header.height.get(), bundles })
+            }
             Err(error) if error.is_pruned() => Err(Gap::Pruned),
+            Err(error) if error.is_on_its_way() && self.is_pruned_by_quorum().await => Err(Gap::Pruned),
             Err(error) if error.is_on_its_way() => Err(Gap::OnItsWay(error.to_string())),
             // One gateway has forged a block that the others have pruned.
             Err(error @ ClientError::BadAnswer { .. }) if error.first_kept().is_some() => Err(Gap::Pruned),
@@ -171,7 +193,7 @@ impl Feed for Blocks {
     }
 
     fn leave_gateway(&mut self) {
-        self.change_gateway();
+        self.blocks.change_gateway();
     }
 }
 

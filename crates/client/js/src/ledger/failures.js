@@ -34,7 +34,7 @@ export function isAgreed(count, gateways, faults) {
 }
 
 /**
- * Whether a gateway has refused a block because it has pruned it, or joined after it.
+ * Whether a gateway has refused a block because it has pruned it, or given it up.
  * @param {Error} error
  */
 export function saysRemoved(error) {
@@ -58,7 +58,7 @@ export function isRefusal(error) {
 }
 
 /**
- * Whether a block may still come, if some gateways are `awaiting` it and others are `refusing` it for good. One that
+ * Whether a block may still come, if some gateways are `awaiting` it and others contradict them by `refusing`. One that
  * awaits it is enough. But a liar must not hold back a final answer for ever, so a quorum overrules up to f.
  * @param {number} awaiting @param {number} refusing @param {number} faults
  */
@@ -67,11 +67,13 @@ export function mayCome(awaiting, refusing, faults) {
 }
 
 /**
- * Whether the failures show that the client should wait for a block.
+ * Whether the failures show that the client should wait for a block. Each node has its own retention, so a gateway that
+ * has pruned the block contradicts no other.
  * @param {Failure[]} failures @param {number} faults
  */
 export function isOnItsWay(failures, faults) {
-  return mayCome(failures.filter(saysOnItsWay).length, failures.filter(isRefusal).length, faults);
+  const refusals = failures.filter((one) => isRefusal(one) && !saysRemoved(one));
+  return mayCome(failures.filter(saysOnItsWay).length, refusals.length, faults);
 }
 
 /**

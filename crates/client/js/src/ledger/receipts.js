@@ -1,5 +1,5 @@
 // Checks what gateways say about a transaction, and finds the outcome of one by its id.
-import { InputError, ON_ITS_WAY, ProofError, meaning } from "../errors.js";
+import { InputError, ON_ITS_WAY, ProofError, RemovedError, meaning } from "../errors.js";
 import { equal, fromHex, isBytes } from "../format/bytes.js";
 import { Receipt } from "../proof/receipt.js";
 import { sleep } from "../wire/waiting.js";
@@ -102,13 +102,15 @@ export async function findOutcome(core, txid, waitMs, signal) {
       // The transport may have shortened the wait.
       if (unknown && end - performance.now() > REPEAT_MS) await sleep(REPEAT_MS, signal);
       else if (unknown?.why.endsWith(`(${ON_ITS_WAY})`)) throw gateway.error("DATA_LOSS", unknown.why);
-      else throw gateway.error("NOT_FOUND", refused ? meaning(refused.code) : (unknown?.why ?? "it has no receipt"));
+      else if (refused?.code === RemovedError.CODE || unknown?.why.endsWith(`(${RemovedError.CODE})`)) {
+        throw gateway.error("OUT_OF_RANGE", unknown?.why ?? meaning(RemovedError.CODE));
+      } else throw gateway.error("NOT_FOUND", refused ? meaning(refused.code) : (unknown?.why ?? "it has no receipt"));
     }
   }
   const result = await race(core, ask, signal, { hedgeMs: 0, waitMs });
   if ("found" in result) return result.found;
   // That a transaction is unknown is a valid answer, and one liar must not turn it into an error.
-  const unaware = result.failures.filter((one) => hasStatus(one, "NOT_FOUND"));
+  const unaware = result.failures.filter((one) => hasStatus(one, "NOT_FOUND", "OUT_OF_RANGE"));
   const lie = unaware.length <= core.faults && caughtLie(result.failures);
   if (lie) throw lie;
   const isReadDenied = isAgreed(result.failures.filter(saysReadDenied).length, core.gateways.length, core.faults);

@@ -76,13 +76,14 @@ async fn client(trust: &TrustRoot, mocks: &[Mock], timeout: Duration) -> Client 
 
 #[tokio::test]
 async fn every_read_gives_the_same_verdict_on_mixed_answers() {
-    let cases: [(&[Mock], ErrorCode); 6] = [
+    let cases: [(&[Mock], ErrorCode); 7] = [
         (&[FOR_EVER], ErrorCode::NotReady),
         (&[FOR_EVER, Pruned], ErrorCode::NotReady),
         (&[Pruned, FOR_EVER, Pruned, Down], ErrorCode::NotReady),
         (&[Pruned, Pruned, FOR_EVER, FOR_EVER], ErrorCode::NotReady),
-        (&[FOR_EVER, Pruned, Pruned, Pruned], ErrorCode::Pruned),
-        (&[Pruned, Pruned, Pruned, FOR_EVER], ErrorCode::Pruned),
+        (&[FOR_EVER, Pruned, Pruned, Pruned], ErrorCode::NotReady),
+        (&[Pruned, Pruned, Pruned, FOR_EVER], ErrorCode::NotReady),
+        (&[Pruned, Down, Pruned, Pruned], ErrorCode::Pruned),
     ];
     for (mocks, code) in cases {
         let client = client(&trust_root(), mocks, PATIENCE).await;
