@@ -385,9 +385,19 @@ fn has_state_aside(replica: &Replica) -> bool {
 
 #[test]
 fn d4_a_state_that_the_blocks_can_rebuild_needs_no_room_beside_the_new_one() {
-    let replica = Replica::new(1, false);
+    let (replica, mut stateless) = (Replica::new(1, false), Replica::new(1, false));
+    stateless.disks.state = SimulatedDisk::new();
+    stateless.start().unwrap();
+    let fits = |room: &usize| {
+        let mut trial = stateless.fork();
+        trial.disks.state = SimulatedDisk::new();
+        trial.disks.state.limit(*room);
+        trial.start().is_ok()
+    };
+    // The least room in which a replica without a state can build one.
+    let room = (stateless.disks.state.used()..).step_by(64).find(fits).unwrap();
     for damaged in replica.damaged() {
-        damaged.disks.state.limit(replica.disks.state.used() * 3 / 2);
+        damaged.disks.state.limit(room);
         assert_eq!(damaged.start().unwrap().0.machine.height(), TIP);
         assert!(!has_state_aside(&damaged));
     }
@@ -396,7 +406,7 @@ fn d4_a_state_that_the_blocks_can_rebuild_needs_no_room_beside_the_new_one() {
 #[test]
 fn d4_a_state_stays_aside_if_a_block_that_leads_to_it_is_damaged() {
     for damaged in Replica::new(1, false).damaged() {
-        damaged.disks.blocks.flip("0000000000000002.blk", 60, 0);
+        damaged.disks.blocks.flip("0000000000000001.blk", 60, 0);
         for _ in 0..2 {
             assert!(matches!(damaged.start(), Err(RecoveryError::Blocks(_))));
             assert!(has_state_aside(&damaged));
