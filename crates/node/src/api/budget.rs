@@ -11,7 +11,7 @@ mod line;
 use crate::pipeline::channel::lock;
 use crate::pipeline::verify::ClientLane;
 use bytes::Bytes;
-use line::Line;
+pub(crate) use line::Line;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -68,6 +68,8 @@ pub(crate) struct Call {
     account: Arc<Account>,
     /// Whether the call holds a [`Room`], and is making the answer for it.
     has_room: AtomicBool,
+    /// When the call began, or got room for its latest answer.
+    waits_since: Mutex<Instant>,
     /// Until when the client counts as reading, given what it has read so far.
     reads_until: Mutex<Instant>,
     /// How many answers of this call count against the budget.
@@ -150,6 +152,7 @@ impl Call {
         Arc::new(Self {
             account,
             has_room: AtomicBool::new(false),
+            waits_since: Mutex::new(Instant::now()),
             reads_until: Mutex::new(Instant::now()),
             unread: AtomicUsize::new(0),
             all_read: Notify::new(),
@@ -182,6 +185,11 @@ impl Call {
             return None;
         }
         self.account.reads.clone().acquire_owned().await.ok()
+    }
+
+    /// Since when this call has waited for its next answer.
+    pub(crate) fn waits_since(&self) -> Instant {
+        *lock(&self.waits_since)
     }
 
     /// Records that the connection has taken `bytes` more of this call's answer.
@@ -219,6 +227,7 @@ impl Call {
         let id = share.next_id.fetch_add(1, Ordering::Relaxed);
         lock(&share.unread).insert(id, (self.clone(), Instant::now()));
         self.unread.fetch_add(1, Ordering::Relaxed);
+        *lock(&self.waits_since) = Instant::now();
         Some(Unread { room, call: self.clone(), id })
     }
 
@@ -242,7 +251,7 @@ impl Call {
         // The state can change before the answer is made again, so allow for some growth.
         let price = share.price((bytes + bytes / 16).min(SHARES[index].0));
         let _first_of_connection = self.account.lines[index].lock().await;
-        let _first_of_all = share.line.turn().await;
+        let _first_of_all = share.line.turn(self.waits_since()).await;
         let mut free = pin!(share.free.clone().acquire_many_owned(price));
         let bytes = loop {
             match timeout(CHECK_INTERVAL, &mut free).await {

@@ -2,7 +2,7 @@
 //! they must never scan the state, read blocks or encode a large answer as JSON.
 
 use crate::api::access_log;
-use crate::api::budget::Call;
+use crate::api::budget::{Call, Line};
 use crate::api::contracts::Queries;
 use crate::api::errors;
 use crate::api::http::json::expiry_tables::ExpiryTables;
@@ -21,6 +21,7 @@ const THREADS: usize = 4;
 /// What the reads of one node share.
 pub(crate) struct Reading {
     threads: Arc<Semaphore>,
+    line: Arc<Line>,
     pub(super) queries: Queries,
     pub(super) receipts: Mutex<Receipts>,
     pub(super) expiry_tables: Arc<ExpiryTables>,
@@ -34,6 +35,7 @@ impl Default for Reading {
         let threads = Arc::new(Semaphore::new(THREADS));
         Self {
             threads,
+            line: Arc::default(),
             queries: Queries::default(),
             receipts: Mutex::default(),
             expiry_tables: Arc::default(),
@@ -54,8 +56,11 @@ impl Service {
         T: Send + 'static,
         E: From<Status> + Send + 'static,
     {
-        let of_connection = Call::current().turn().await;
+        let call = Call::current();
+        let of_connection = call.turn().await;
+        let first = self.reading.line.turn(call.waits_since()).await;
         let of_node = self.reading.threads.clone().acquire_owned().await;
+        drop(first);
         self.on_thread((of_connection, of_node), read).await
     }
 

@@ -1,4 +1,4 @@
-//! The line in which answers wait for room. The oldest and the newest take turns.
+//! The line in which calls wait for a thread, or for room for their answers. The oldest and the newest take turns.
 //!
 //! Each client that does not read holds its room for seconds. In the order of arrival, a crowd of such
 //! clients would delay a newcomer by all those seconds. With the newest first, an old answer might wait for ever.
@@ -7,9 +7,10 @@ use crate::pipeline::channel::lock;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 #[derive(Default)]
-pub(super) struct Line(Mutex<Waiting>);
+pub(crate) struct Line(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
@@ -17,22 +18,25 @@ struct Waiting {
     is_taken: bool,
     /// Whether the last turn went to the newest.
     was_newest: bool,
-    others: VecDeque<oneshot::Sender<Turn>>,
+    /// Ordered by the time since which each has waited.
+    others: VecDeque<(Instant, oneshot::Sender<Turn>)>,
 }
 
 /// The first place in a line. It passes on when it is dropped.
-pub(super) struct Turn(Option<Arc<Line>>);
+pub(crate) struct Turn(Option<Arc<Line>>);
 
 impl Line {
-    pub(super) async fn turn(self: &Arc<Self>) -> Turn {
+    /// Waits for the first place, for a call that has waited for its answer `since` that time.
+    pub(crate) async fn turn(self: &Arc<Self>, since: Instant) -> Turn {
         let (sender, turn) = oneshot::channel();
         {
             let mut waiting = lock(&self.0);
             if !std::mem::replace(&mut waiting.is_taken, true) {
                 return Turn(Some(self.clone()));
             }
-            waiting.others.retain(|other| !other.is_closed());
-            waiting.others.push_back(sender);
+            waiting.others.retain(|(_, other)| !other.is_closed());
+            let place = waiting.others.partition_point(|(other, _)| *other <= since);
+            waiting.others.insert(place, (since, sender));
         }
         turn.await.expect("the line must keep each open place until its turn")
     }
@@ -43,7 +47,7 @@ impl Line {
         waiting.was_newest ^= true;
         let next = if waiting.was_newest { waiting.others.pop_back() } else { waiting.others.pop_front() };
         waiting.is_taken = next.is_some();
-        next
+        next.map(|(_, sender)| sender)
     }
 }
 

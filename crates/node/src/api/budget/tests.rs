@@ -67,7 +67,7 @@ async fn a_slow_stream_waits_for_its_own_client_outside_the_line() {
     let mut room = pin!(slow.room(LARGE));
     assert!(room.as_mut().now_or_never().is_none());
     assert!(
-        budget.0[2].line.turn().now_or_never().is_some(),
+        budget.0[2].line.turn(Instant::now()).now_or_never().is_some(),
         "only the first in the line closes connections"
     );
     drop(previous);
@@ -97,13 +97,13 @@ async fn no_crowd_of_clients_that_do_not_read_delays_a_newcomer_for_long() {
 #[tokio::test]
 async fn a_turn_passes_over_those_who_have_left_the_line() {
     let line = Arc::<Line>::default();
-    let first = line.turn().await;
-    let mut waiting = Vec::from_iter((0..4).map(|_| Box::pin(line.turn())));
+    let first = line.turn(Instant::now()).await;
+    let mut waiting = Vec::from_iter((0..4).map(|_| Box::pin(line.turn(Instant::now()))));
     waiting.iter_mut().for_each(|turn| assert!(turn.as_mut().now_or_never().is_none()));
     waiting.pop();
     drop(first);
     let staying = waiting.remove(1);
     drop(waiting);
     assert!(staying.now_or_never().is_some());
-    assert!(line.turn().now_or_never().is_some());
+    assert!(line.turn(Instant::now()).now_or_never().is_some());
 }
