@@ -3,6 +3,7 @@
 
 use super::old_blocks::{count_logged, flip, has_no_gap, last_advised, ledger_with_entries, metric, serves};
 use crate::ledger::http::send;
+use crate::operate::operating::{Blocks, TROUBLESHOOTING};
 use std::io::read_to_string;
 use support::harness::{Net, Place, all_equal, has_first_block, until, words};
 use support::scrape::get;
@@ -15,6 +16,12 @@ fn restart_with(net: &Net<'_>, node: usize, change: impl FnOnce(String) -> Strin
     let config = net.dir().join(format!("node{node}/quorate.toml"));
     std::fs::write(&config, change(std::fs::read_to_string(&config).unwrap())).unwrap();
     net.succeed(&["testnet", "start", &node.to_string()]);
+}
+
+/// Runs the manual's command that starts with `begin` for `node`, with `value` in place of `example`.
+fn as_printed(net: &Net<'_>, begin: &str, node: &str, (example, value): (&str, &str)) {
+    let command = Blocks::all().take(TROUBLESHOOTING, begin).replace("$NODE", node).replace(example, value);
+    net.succeed(&words(&command)[1..]);
 }
 
 fn is_ready(net: &Net<'_>, node: usize) -> bool {
@@ -70,7 +77,7 @@ fn d8_the_last_copy_leaves_only_on_request_and_can_be_brought_back() {
 
     let too_many = net.fail(&words(&format!("node give-up --dir node1 --up-to {last}0")), 1).to_string();
     assert!(too_many.contains(&format!("lacks no block above {last}")), "{too_many}");
-    net.succeed(&["node", "give-up", "--dir", "node1", "--up-to", &last]);
+    as_printed(&net, "quorate node give-up", "node1", ("4096", &last));
     restart_with(&net, 1, |text| text);
     until("nothing is wrong", || net.run(&["why"]).status.success());
     assert!(has_no_gap(&net, 1));
@@ -101,7 +108,7 @@ fn d8_a_backup_mends_a_block_that_every_member_has_lost() {
     let is_unreadable = |node| get(&net.api(node), "/v1/topics/log?from=1").starts_with("HTTP/1.1 503");
     assert!((0..4).all(is_unreadable));
     last_advised(&net, "node0");
-    net.succeed(&words("node supply saved --dir node0"));
+    as_printed(&net, "quorate node supply", "node0", ("/backups/trade", "saved"));
     until("node0 mends its file", || count_logged(&net, 0, "blocks_mended") > 0);
     serves(&net, 0, &written);
 }

@@ -15,6 +15,7 @@ pub(crate) const DISASTER: &str = include_str!("../../../docs/operate/disaster.m
 const MEMBERS: &str = include_str!("../../../docs/operate/members.md");
 const MONITORING: &str = include_str!("../../../docs/operate/monitoring.md");
 const TLS: &str = include_str!("../../../docs/operate/tls-and-keys.md");
+pub(crate) const TROUBLESHOOTING: &str = include_str!("../../../docs/operate/troubleshooting.md");
 const UPGRADING: &str = include_str!("../../../docs/operate/upgrading.md");
 /// All pages for operators, except the guide to production, which `organisations` runs.
 const PAGES: [&str; 10] = [
@@ -24,10 +25,10 @@ const PAGES: [&str; 10] = [
     MEMBERS,
     MONITORING,
     TLS,
+    TROUBLESHOOTING,
     UPGRADING,
     include_str!("../../../docs/operate/checklist.md"),
     include_str!("../../../docs/operate/deploy.md"),
-    include_str!("../../../docs/operate/troubleshooting.md"),
 ];
 
 /// The shell blocks from the operator documentation that no test has run yet, each with its page.
@@ -318,6 +319,10 @@ fn every_command_for_operators_works_as_printed() {
             tls_later(&blocks);
         });
     });
+    // These need a gap, so `faults::last_copy` runs them.
+    for begin in ["quorate node supply", "quorate node give-up"] {
+        blocks.take(TROUBLESHOOTING, begin);
+    }
     let left: Vec<&str> = blocks.0.lock().unwrap().iter().map(|(_, block)| *block).collect();
     assert_eq!(left, [""; 0], "a test must run these commands too");
 }

@@ -260,6 +260,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.extend(["proposal show", "proposal approve", "proposal withdraw"].map(str::to_owned));
     // The tests in backup.rs cover the `backup` commands, and those in new_disk.rs `node set-aside`.
     run.extend(["backup create", "backup restore", "backup verify", "node set-aside"].map(str::to_owned));
+    // The tests in last_copy.rs cover these, which need a gap.
+    run.extend(["node supply", "node give-up"].map(str::to_owned));
     // The tests in reopening/ cover these, and check their documents.
     run.extend(
         ["reopen all", "reopen seal", "reopen plan", "reopen sign", "testnet reopen"].map(str::to_owned),

@@ -278,7 +278,7 @@ const FAULTS: [Fault; 12] = [
             renamed(net, "data/wal", "wal");
         },
         found: &[("node3", "down")],
-        cause: "wal or blocks is missing",
+        cause: "the folder wal is missing",
         action: "testnet start 3",
         undone: |net| renamed(net, "wal", "data/wal"),
     },

@@ -22,7 +22,8 @@ use tokio::runtime::Runtime;
 const OTHERS: &str = "app get, app keys, app list, backup, block, client list, client show, completions, \
     console, contract build, contract new, contract query, contract test, contract watch, debug, \
     dev, etcd, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
-    node check, node downgrade, node init, node run, node set-aside, node status, password, proxy, reader new, receipt, \
+    node check, node downgrade, node give-up, node init, node run, node set-aside, node status, node supply, \
+    password, proxy, reader new, receipt, \
     reopen, role list, role show, rules show, schema, setup, sql, status, testnet, tls, topic history, topic list, \
     topic read, topic watch, tx show, verify, version, why";
 const FIRST: &str = "--key net/keys/operator.pem";

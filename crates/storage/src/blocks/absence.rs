@@ -62,7 +62,11 @@ impl Unwanted {
 pub fn read_given_up<D: Disk>(disk: &D, ledger: LedgerId) -> io::Result<Seq> {
     // A node asks every second, and the usual read lists the whole directory.
     let read = disk.read(GIVEN_UP).and_then(|_| small_file::read(disk, ledger, GIVEN_UP));
-    Ok(unless_damaged(read)?.unwrap_or_default())
+    match unless_damaged(read) {
+        // Root's command gives the file to the node's user only after it has written it.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(Seq::ZERO),
+        read => Ok(read?.unwrap_or_default()),
+    }
 }
 
 /// Records durably that the replica does without the blocks up to `last`. The node may be running. It
@@ -75,17 +79,22 @@ pub fn write_given_up<D: Disk>(disk: &mut D, ledger: LedgerId, last: Seq) -> io:
 }
 
 impl<D: Disk> BlockStore<D> {
-    /// See [`read_given_up`]. Takes the blocks that have come back out of the record, so that their next
-    /// loss raises the alarm again.
+    /// The highest block that the store lacks or may be unable to read, or zero.
+    pub fn last_lacking(&self) -> Seq {
+        self.damaged_files().last().map_or(self.below_first(), |file| self.heights_in(*file).1)
+    }
+
+    /// See [`read_given_up`]. Takes the blocks that the store does not lack out of the record, so that their
+    /// loss raises the alarm.
     ///
     /// # Errors
     /// If the disk fails.
     pub fn given_up(&mut self) -> io::Result<Seq> {
-        let recorded = read_given_up(&self.disk, self.ledger)?;
-        if !(self.first()..=self.tip()).contains(&recorded) || !self.damaged_files().is_empty() {
+        let (recorded, last) = (read_given_up(&self.disk, self.ledger)?, self.last_lacking());
+        // An empty store does not know yet what it will lack.
+        if recorded <= last || self.tip() == Seq::ZERO {
             return Ok(recorded);
         }
-        let last = self.below_first();
         write_given_up(&mut self.disk, self.ledger, last).map(|()| last)
     }
 }

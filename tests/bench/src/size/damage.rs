@@ -10,9 +10,10 @@ use crate::contents::random_below;
 use crate::net::is_ready;
 use crate::processes::files;
 use quorate_client::ClientError;
+use quorate_client::governance::statuses;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 const BLOCKS: &str = "data/blocks";
 const STATE: &str = "data/state";
@@ -23,6 +24,8 @@ const SAMPLE: usize = 10_000;
 /// How many times a member may exit after its files were damaged. If it exits more often, this test
 /// concludes that the member cannot recover.
 const MAX_EXITS: usize = 5;
+/// How long a read waits for a damaged block.
+const BLOCK_PATIENCE: Duration = Duration::from_secs(3);
 
 /// Damages one kind of file at a time, since the repair of one file would hide damage in another.
 pub(super) fn check(ledger: &Ledger<'_>) -> Result<(), String> {
@@ -138,7 +141,11 @@ fn block_files(ledger: &Ledger<'_>) -> Vec<PathBuf> {
 /// If the member sends a block that does not verify.
 fn read_blocks(ledger: &Ledger<'_>, last: u64) -> Result<bool, String> {
     let Ok(client) = ledger.client_of([CHANGED]) else { return Ok(false) };
-    for height in 1..=last {
+    // The member awaits the older blocks in vain while its pruning is off, since the others have pruned them.
+    let status = ledger.runtime.block_on(statuses(&client)).pop();
+    let Some(history) = status.and_then(|status| status.history) else { return Ok(false) };
+    let client = client.with_timeout(BLOCK_PATIENCE);
+    for height in history.first_block..=last {
         match ledger.runtime.block_on(client.block(height)) {
             Ok(_) | Err(ClientError::NotFound(_)) => {}
             Err(wrong @ ClientError::BadAnswer { .. }) => return Err(format!("block {height}: {wrong}")),

@@ -208,7 +208,8 @@ const OLD_ENTRIES_FIX: &str = "replace no other disk yet; the replica fetches th
 fn past_obstacle(status: &v1::Status, gap: &v1::Alarm) -> Option<String> {
     match status.history.as_ref().filter(|_| gap.kind == alarm::HISTORY_GAP)?.obstacle.as_str() {
         obstacle::NO_ROOM => Some(
-            "free space on its disk, raise storage.max-disk-mib, or keep fewer blocks; the repair then goes on by itself"
+            "free space on its disk: the repair then goes on by itself. Or raise storage.max-disk-mib, or keep fewer blocks, \
+             and restart the node"
                 .to_owned(),
         ),
         obstacle::NO_SOURCE => Some(format!(

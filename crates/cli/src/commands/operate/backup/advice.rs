@@ -11,7 +11,7 @@ use quorate_types::ErrorCode;
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let invalid = |what: String| Self::new(ErrorCode::LedgerInvalid).what(what);
-        let another = "use another backup, or update this one: quorate backup create";
+        let another = "use another backup, or update this one: quorate backup create; if that fails too, name another directory";
         match error {
             Error::Backup(error) => error.into(),
             Error::Files(error) => error.into(),
@@ -76,7 +76,7 @@ impl From<Awaited> for Failure {
                 "only if no member and no backup has the block, let the node find the gap, and do without the \
                  blocks up to it: quorate node give-up --dir DIR --up-to {last}"
             )),
-            _ => failure,
+            _ => failure.fix("if no member has them, quorate why says how to supply them or give them up"),
         }
     }
 }
@@ -116,7 +116,8 @@ impl From<BackupError> for Failure {
                 .fix("create the backup from a node that is not behind"),
             BackupError::NoCheckpoint => of(ErrorCode::NotReady)
                 .why("the node has not reached a checkpoint since its last start, or the backup was interrupted")
-                .fix("start the node, then create the backup while it runs"),
+                .fix("start the node, then create the backup while it runs")
+                .fix("a backup that has lost state.redb cannot be used: take another copy"),
             BackupError::NoBeginning(_) => of(ErrorCode::NotReady)
                 .why("this node removed its old blocks, or never had them")
                 .fix("create the backup from another node, or after the next checkpoint"),

@@ -96,7 +96,7 @@ pub(crate) fn give_up(context: &Context, up_to: NonZeroU64, file: &NodeFile) -> 
     let document = NODE_GIVE_UP.of(&GivenUp { dir: dir.clone(), up_to: up_to.get() });
     context
         .output
-        .data(&document, || format!("{dir} does without the blocks that it lacks up to block {up_to}"));
+        .data(&document, || format!("{dir} has given up its missing blocks up to block {up_to}; quorate node supply can still bring them back"));
     Ok(())
 }
 

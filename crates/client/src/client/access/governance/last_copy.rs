@@ -1,11 +1,13 @@
 //! Refuses a change that takes away the last copy of history that a remaining member wants. A member votes
 //! long before it has its old blocks, so a quorum says nothing about them. The client asks the nodes.
 
-use super::quorum::{POLL_INTERVAL, RECONNECT_TIME, own_statuses};
+use super::quorum::{POLL_INTERVAL, RECONNECT_TIME};
 use super::{ChangeError, Presence, Result, Seating, with_addresses};
 use crate::condition::{Condition, alarm};
+use crate::gateways::Api;
 use crate::{Access, Client, Membership, v1};
 use quorate_types::Change;
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Instant;
 
@@ -40,35 +42,38 @@ impl LastCopy {
 /// What one node says that it has and wants.
 struct Holding {
     first_wanted: u64,
-    /// The heights that it cannot supply.
+    /// The heights that it does not have.
     lacking: Vec<RangeInclusive<u64>>,
+    /// The heights in its damaged files, of which it may have any.
+    damaged: Vec<RangeInclusive<u64>>,
     wants_old_entries: bool,
 }
 
 impl Holding {
-    fn of(status: &v1::Status) -> Self {
+    fn of(status: &v1::Status, history: &v1::History) -> Self {
         let alarms = Condition::of(status).alarms;
         let has_alarm = |kind| alarms.iter().any(|alarm| alarm.kind == kind);
-        let (first_wanted, mut lacking) = match &status.history {
-            Some(history) => {
-                let ranges = history.lacking.iter().map(|range| range.first.max(1)..=range.last);
-                (
-                    history.first_wanted,
-                    Vec::from_iter(ranges.chain([1..=history.first_block.saturating_sub(1)])),
-                )
-            }
-            // Until 0.6: a node of 0.4.0 says only whether it has a gap.
-            None => (1, Vec::from_iter(has_alarm(alarm::HISTORY_GAP).then_some(1..=status.executed))),
-        };
+        let ranges = history.lacking.iter().map(|range| range.first.max(1)..=range.last);
+        let (mut lacking, damaged): (Vec<_>, _) = ranges.partition(|range| *range.end() == u64::MAX);
+        lacking.push(1..=history.first_block.saturating_sub(1));
         let misses_old_entries =
             has_alarm(alarm::OLD_ENTRIES_MISSING) || has_alarm(alarm::OLD_ENTRIES_DAMAGED);
         let has_old_entries = status.predecessor.is_some() && !misses_old_entries;
         lacking.extend((!has_old_entries).then_some(OLD_ENTRIES..=OLD_ENTRIES));
-        Self { first_wanted, lacking, wants_old_entries: has_old_entries || misses_old_entries }
+        Self {
+            first_wanted: history.first_wanted,
+            lacking,
+            damaged,
+            wants_old_entries: has_old_entries || misses_old_entries,
+        }
+    }
+
+    fn may_have(&self, height: u64) -> bool {
+        !self.lacking.iter().any(|range| range.contains(&height))
     }
 
     fn has(&self, height: u64) -> bool {
-        !self.lacking.iter().any(|range| range.contains(&height))
+        self.may_have(height) && !self.damaged.iter().any(|range| range.contains(&height))
     }
 
     fn wants(&self, height: u64) -> bool {
@@ -83,8 +88,10 @@ fn find(
     (staying, joiner): (&[&str], Option<&str>),
     statuses: &[v1::Status],
 ) -> Option<LastCopy> {
-    let of =
-        |name: &str| Vec::from_iter(statuses.iter().filter(|status| status.node == name).map(Holding::of));
+    let of = |name: &str| {
+        let own = statuses.iter().filter(|status| status.node == name);
+        Vec::from_iter(own.filter_map(|status| Some(Holding::of(status, status.history.as_ref()?))))
+    };
     let own = of(leaver);
     let others = staying.iter().map(|name| (*name, of(name))).chain(joiner.map(|name| (name, Vec::new())));
     let others = Vec::from_iter(others);
@@ -95,22 +102,64 @@ fn find(
             others.iter().filter(|(_, holdings)| wants(if holdings.is_empty() { &own } else { holdings }));
         Vec::from_iter(wanting.map(|(name, _)| (*name).to_owned()))
     };
-    let is_last_copy = |height: &u64| {
-        (own.is_empty() || own.iter().any(|own| own.has(*height)))
-            && !held().any(|holding| holding.has(*height))
-            && !wanted_by(*height).is_empty()
+    let is_last_copy = |&height: &u64| {
+        // A member that no longer wants a block may prune it before another member has fetched it.
+        let is_wanted = held().any(|holding| holding.wants(height));
+        (own.is_empty() || own.iter().any(|own| own.may_have(height)))
+            && !held().any(|holding| holding.has(height) && holding.wants(height) == is_wanted)
+            && !wanted_by(height).is_empty()
     };
-    // The newest such block ends a range that a remaining member lacks, or one that the leaver has.
-    let ends = held().flat_map(|holding| &holding.lacking).map(|range| *range.end());
+    // The newest such block ends a range that a remaining member lacks or does not want, or one that the leaver has.
+    let ends = held().flat_map(|holding| {
+        let ranges = holding.lacking.iter().chain(&holding.damaged);
+        ranges.map(|range| *range.end()).chain([holding.first_wanted.saturating_sub(1)])
+    });
     let own_ends = own.iter().flat_map(|own| &own.lacking).map(|range| range.start().saturating_sub(1));
     let height = ends.chain(own_ends).chain([OLD_ENTRIES, u64::MAX]).filter(is_last_copy).max()?;
     let silent = others.iter().filter(|(_, holdings)| holdings.is_empty()).map(|(name, _)| *name);
+    let silent = BTreeSet::from_iter(silent.chain(own.is_empty().then_some(leaver)));
     Some(LastCopy {
         leaver: leaver.to_owned(),
         block: Some(height).filter(|height| *height != OLD_ENTRIES),
         wanted_by: wanted_by(height),
-        silent: own.is_empty().then_some(leaver).into_iter().chain(silent).map(str::to_owned).collect(),
+        silent: silent.into_iter().map(str::to_owned).collect(),
     })
+}
+
+/// The statuses of the gateways that serve the client's ledger.
+async fn statuses_with_history(client: &Client) -> Vec<v1::Status> {
+    let (ledger, answers) = (client.trust().ledger(), client.status().await);
+    let own = |(url, status): (String, Result<v1::Status, _>)| {
+        Some((url, status.ok().filter(|status| status.ledger_id == ledger.0)?))
+    };
+    let mut statuses = Vec::from_iter(answers.into_iter().filter_map(own));
+    // Until 0.6: a node of 0.4.0 tells its first block only with headers, and of a gap only that it has one.
+    if statuses.iter().any(|(_, status)| status.history.is_none()) {
+        let newest = v1::GetHeadersRequest { from_height: 0, limit: 1 };
+        for (url, headers) in
+            client.pool.ask_all(|mut api: Api| async move { api.get_headers(newest).await }).await
+        {
+            let status = statuses.iter_mut().find(|(own, status)| *own == url && status.history.is_none());
+            if let Some(((_, status), headers)) = status.zip(headers.ok()) {
+                status.history = Some(history_of_old_node(status, headers.oldest));
+            }
+        }
+    }
+    statuses.into_iter().map(|(_, status)| status).collect()
+}
+
+fn history_of_old_node(status: &v1::Status, first_block: u64) -> v1::History {
+    let has_gap = Condition::of(status).alarm(alarm::HISTORY_GAP).is_some();
+    let votes = ["normal", "view-change", "standby"].contains(&status.state.as_str());
+    let doubtful = has_gap.then_some((first_block, status.executed));
+    let lacking =
+        doubtful.into_iter().chain((!votes).then_some((status.executed.saturating_add(1), u64::MAX)));
+    v1::History {
+        first_block,
+        first_wanted: if has_gap { 1 } else { first_block },
+        lacking: lacking.map(|(first, last)| v1::BlockRange { first, last }).collect(),
+        obstacle: String::new(),
+    }
 }
 
 impl Access<'_> {
@@ -134,7 +183,7 @@ impl Access<'_> {
         let keeps_place = joiner.is_some_and(|joiner| joiner.name == name && joiner.peer == peer);
         let (client, begun) = (wider.await, Instant::now());
         loop {
-            let statuses = own_statuses(&client).await;
+            let statuses = statuses_with_history(&client).await;
             // If a member still runs at the joiner's address, the joiner is that node with new keys.
             if keeps_place && Presence::of(name, &statuses) != Presence::Away {
                 return Ok(());
@@ -177,20 +226,25 @@ mod tests {
         assert_eq!(lost(&[whole("a"), fetching("b"), pruning("c")]), Some(500));
         assert_eq!(lost(&[whole("a"), pruning("b"), pruning("c")]), None);
         assert_eq!(lost(&[pruning("a"), fetching("b"), pruning("c")]), None);
-        // The leaver's own gap or damage is no loss.
-        assert_eq!(lost(&[says("a", (1, 1), &[(301, 600)]), fetching("b"), fetching("c")]), Some(300));
+        // The leaver's own gap is no loss, but its damaged file may have good blocks.
+        assert_eq!(lost(&[fetching("a"), fetching("b"), fetching("c")]), None);
+        assert_eq!(lost(&[says("a", (1, 1), &[(1, 600)]), fetching("b"), fetching("c")]), Some(500));
+        // The member that prunes is about to remove blocks 701 to 750.
+        assert_eq!(lost(&[says("a", (701, 1), &[]), says("b", (751, 1), &[]), pruning("c")]), Some(750));
         // Two damaged members complete each other, unless the same blocks are damaged.
         let damaged = |name, range| says(name, (1, 1), &[range]);
         assert_eq!(lost(&[whole("a"), damaged("b", (1, 99)), damaged("c", (100, 199))]), None);
         assert_eq!(lost(&[whole("a"), damaged("b", (1, 120)), damaged("c", (100, 199))]), Some(120));
         // A new disk begins at block 1 until it has a state.
-        assert_eq!(lost(&[whole("a"), damaged("b", (1, u64::MAX)), pruning("c")]), Some(700));
-        let of_0_4 = |name| v1::Status { history: None, ..whole(name) };
-        assert_eq!(lost(&[of_0_4("a"), fetching("b"), of_0_4("c")]), None);
-        assert_eq!(
-            lost(&[of_0_4("a"), fetching("b"), with_alarm(of_0_4("c"), alarm::HISTORY_GAP)]),
-            Some(500)
-        );
+        assert_eq!(lost(&[whole("a"), damaged("b", (1, u64::MAX)), pruning("c")]), Some(800));
+        let of_0_4 = |status: v1::Status, first_block| {
+            let status = v1::Status { state: "normal".to_owned(), ..status };
+            v1::Status { history: Some(history_of_old_node(&status, first_block)), ..status }
+        };
+        assert_eq!(lost(&[whole("a"), fetching("b"), of_0_4(whole("c"), 1)]), None);
+        assert_eq!(lost(&[whole("a"), fetching("b"), of_0_4(whole("c"), 301)]), Some(300));
+        let with_gap = of_0_4(with_alarm(whole("c"), alarm::HISTORY_GAP), 1);
+        assert_eq!(lost(&[whole("a"), fetching("b"), with_gap]), Some(500));
     }
 
     #[test]

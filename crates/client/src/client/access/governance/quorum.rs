@@ -150,24 +150,18 @@ impl Access<'_> {
     }
 }
 
-/// The statuses of the gateways that serve the client's ledger.
-pub(super) async fn own_statuses(client: &Client) -> Vec<v1::Status> {
-    let (mut statuses, ledger) = (statuses(client).await, client.trust().ledger());
-    statuses.retain(|status| status.ledger_id == ledger.0);
-    statuses
-}
-
 /// Calls the roll until it shows a quorum, or until more time would not change it.
 async fn settled<'a>(
     client: &Client,
     widen: impl Future<Output = Client>,
     outlook: &Outlook<'a>,
 ) -> (Vec<(Presence, &'a str)>, Presence) {
-    let (begun, mut wider) = (Instant::now(), None);
+    let (begun, ledger, mut wider) = (Instant::now(), client.trust().ledger(), None);
     let mut widen = Some(widen);
     loop {
         let waited = begun.elapsed();
-        let statuses = own_statuses(wider.as_ref().unwrap_or(client)).await;
+        let mut statuses = statuses(wider.as_ref().unwrap_or(client)).await;
+        statuses.retain(|status| status.ledger_id == ledger.0);
         let (roll, weakest) = outlook.roll(&statuses);
         let is_unasked =
             roll.iter().any(|(presence, _)| [Presence::Heard, Presence::Away].contains(presence));

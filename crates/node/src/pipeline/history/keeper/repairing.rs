@@ -62,7 +62,8 @@ impl HistoryKeeper {
         if std::mem::replace(&mut self.obstacle, obstacle) != obstacle {
             self.log_obstacle();
         }
-        self.tidy_supply(!is_further && !steps.contains(&Step::PutOff));
+        let goes_on = is_further || (steps.contains(&Step::PutOff) && self.may_need_supply());
+        self.tidy_supply(!goes_on);
         let _ = self.look();
         is_further
     }
@@ -81,6 +82,13 @@ impl HistoryKeeper {
             }
             _ => {}
         }
+    }
+
+    fn may_need_supply(&self) -> bool {
+        let top = self.gap.first.previous();
+        let has_top =
+            self.supplied.as_ref().is_some_and(|supplied| supplied.blocks.unbroken_from(top) <= top);
+        has_top || !self.gap.damaged.is_empty()
     }
 
     /// Removes the supplied files that the store has taken, or all of them if they lead no further.
