@@ -144,7 +144,9 @@ fn weigh(lacks: Vec<Lack>, witnesses: usize, on_its_way: Option<ClientError>) ->
     let has_no_proof = agree(|lack| matches!(lack, Lack::NoProof { .. }));
     let is_forbidden = agree(|lack| matches!(lack, Lack::Failed(MayNotRead(_))));
     let is_missing = agree(|lack| matches!(lack, Lack::Failed(NotFound(_))));
-    if let Some(error) = on_its_way.filter(|_| !has_no_proof && !is_forbidden) {
+    // A gateway that lists an entry has its block, unless a reopening has removed it. Then no proof will come.
+    let is_listed = lacks.iter().any(|lack| matches!(lack, Lack::NoProof { .. }));
+    if let Some(error) = on_its_way.filter(|_| !is_listed && !is_forbidden) {
         return error.into();
     }
     let rank = |lack: &Lack| match lack {

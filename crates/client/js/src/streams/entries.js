@@ -9,7 +9,7 @@ import { asU64, equal } from "../format/bytes.js";
 import { decodeTopic, topicAfter } from "../format/leaves.js";
 import { topicBytes } from "../format/operations.js";
 import { withJson } from "../json-form.js";
-import { conclusion, isAgreed, isOnItsWay, saysReadDenied, saysRemoved } from "../ledger/failures.js";
+import { conclusion, isAgreed, saysOnItsWay, saysReadDenied, saysRemoved } from "../ledger/failures.js";
 import { MAX_ITEMS, collected } from "../ledger/lists.js";
 import { provenTopic } from "../ledger/values.js";
 import { progress } from "../wire/waiting.js";
@@ -129,9 +129,8 @@ class Reading {
    * @param {Failure[]} failures @param {(failure: Failure) => boolean} says
    */
   #isUnprovable(failures, says) {
-    if (isOnItsWay(failures, this.#core.faults)) return false;
     const having = failures.filter((one) => this.#appends.saysUnprovable(one));
-    const lacking = failures.filter((one) => saysRemoved(one) && !having.includes(one));
+    const lacking = failures.filter((one) => (saysRemoved(one) || saysOnItsWay(one)) && !having.includes(one));
     return isAgreed(having.filter(says).length, this.#core.gateways.length - lacking.length, this.#core.faults);
   }
 
