@@ -24,6 +24,7 @@ T = TypeVar("T")
 # A member may recover only so often in an hour.
 MOST_RECOVERIES = 4
 LAST_COPY = "last copy"
+ADD_FIRST = "add the new member first"
 
 
 def pick(things: Sequence[T], number: int, what: str) -> T:
@@ -157,7 +158,11 @@ class Operator:
         raise Broken(Check.ADVICE, f"`why` finds no gap, but: {answer.err}")
 
     def decide(self, *words: object) -> Any:
-        done = self.sign("operator0", *words)
+        return self.conclude(self.sign("operator0", *words))
+
+    def conclude(self, done: Any) -> Any:
+        """Gets the second approval, if the ledger needs one."""
+        self.site.ledger.listed = max(self.site.ledger.listed, done["height"])
         if self.site.shape.approvals == 1:
             return done
         try:
@@ -205,7 +210,16 @@ class Operator:
     def replace(self, number: int) -> str:
         # To name a pair's primary is a mistake, which one time in five is enough for.
         leaver = self.member(1 if self.site.is_pair() and number % 5 else number)
-        return self.change(*self.newcomer(), "--replace", leaver.name)
+        words = self.newcomer()
+        if not (self.site.shape.prunes and [node for node in self.site.ledger.members if node.keeps_all] == [leaver]):
+            return self.change(*words, "--replace", leaver.name)
+        # No repair brings the oldest blocks to members that prune, so the command may have no one to wait for.
+        answer = self.submit("operator0", "member", *words, "--replace", leaver.name)
+        if LAST_COPY in answer.err and ADD_FIRST in answer.err:
+            added = self.change(*words, *self.faults(1))
+            self.settle()
+            return f"{added}, and then {self.change('remove', leaver.name, *self.faults(-1))}"
+        return str(self.conclude(answer.accepted())["change"])
 
     def remove(self, number: int) -> str:
         return self.change(*self.removal(number))
@@ -250,6 +264,10 @@ class Operator:
                 raise Refused("too much has failed to leave a repair open")
             if node.name in site.ledger.repairing:
                 return site.note_health()
+            # Until a new disk hears of the later epoch, it executes blocks. If it gets far enough, it has no gap.
+            if site.forgone(node) + 1 in site.holding(node.dir, site.ledger).blocks:
+                site.make_room()
+                raise Refused(f"{node.name} has caught up block by block")
         raise Broken(Check.GAPS, f"{node.name} has no room for old blocks, but shows no gap")
 
     def spare(self) -> list[Node]:
