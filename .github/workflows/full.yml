@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
-      # Some parts build earlier releases, so they need the whole history with its tags.
+      # Some parts build the previous release, so they need the whole history with its tags.
       - uses: actions/checkout@v6
         with:
           fetch-depth: 0

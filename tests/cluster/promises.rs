@@ -1,16 +1,12 @@
-//! Tests that the programs, data and installations of released versions keep working.
+//! Tests that the data of every release opens, and that this program works beside the previous release.
 
-mod bundles_for_released_clients;
-mod contracts_for_released_clients;
 mod migration;
 mod old_copies;
-mod old_installation;
-mod pairs;
+mod older_peers;
+mod one_format;
 pub(crate) mod released_clients;
 mod reopened;
-mod reopened_for_released_clients;
-mod roles_for_released_clients;
 mod same_output;
 mod stored_backups;
 mod stored_ledgers;
-pub(crate) mod upgrades;
+mod upgrades;

@@ -1,4 +1,4 @@
-//! `quorate-bench speed`: fails if this program is slower than the best release. The programs take turns in one
+//! `quorate-bench speed`: fails if this program is slower than the previous release. The programs take turns in one
 //! run, so the verdict holds on any processor.
 
 use crate::attack::{self, ATTACKS, Attack};
@@ -15,9 +15,6 @@ pub(crate) struct Plan {
     /// The released `quorate`, built with the same profile
     #[arg(long, value_name = "PROGRAM")]
     old: PathBuf,
-    /// An earlier release, which the cases plain, writer and proxy measure too. The best release counts
-    #[arg(long, value_name = "PROGRAM")]
-    earlier: Vec<PathBuf>,
     #[command(flatten)]
     runs: Runs,
     /// How many keys to import, and to reopen a ledger with
@@ -113,10 +110,7 @@ fn cases<'p>(new: &'p Path, plan: &'p Plan) -> Vec<(String, Case<'p>)> {
 /// # Errors
 /// If the plan measures nothing, or a measurement fails.
 pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), String> {
-    let (cases, mut programs) = (cases(program, plan), vec![program.to_owned()]);
-    for release in [&plan.old].into_iter().chain(&plan.earlier) {
-        programs.push(absolute(release)?);
-    }
+    let (cases, programs) = (cases(program, plan), [program.to_owned(), absolute(&plan.old)?]);
     if cases.is_empty() || plan.runs.runs == 0 || plan.runs.seconds == 0 {
         return Err(
             "there is nothing to measure: --runs and --seconds must be at least 1, and --only must be part \
@@ -126,14 +120,13 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), 
     }
     plan.token.as_deref().map(absolute).transpose()?;
     let mut text = String::from(
-        "| case | figure | new (least–most) | best release (least–most) | new / best |\n|---|---|---|---|---|\n",
+        "| case | figure | new (least–most) | old (least–most) | new / old |\n|---|---|---|---|---|\n",
     );
     let mut slower = Vec::new();
     for (name, case) in cases {
-        let count = if matches!(case, Case::Writes { .. }) { programs.len() } else { 2 };
-        let mut series = vec![Vec::new(); count];
+        let mut series = [Vec::new(), Vec::new()];
         // Each run begins with another program.
-        for at in (0..plan.runs.runs).flat_map(|run| (run..run + count).map(|at| at % count)) {
+        for at in (0..plan.runs.runs).flat_map(|run| [run % 2, 1 - run % 2]) {
             let (which, program) = (programs[at].display(), &programs[at]);
             let figures = case.measure(program, plan).map_err(|why| format!("{name}, {which}: {why}"))?;
             figures.iter().for_each(|(unit, _, value)| eprintln!("{name}, {which}: {value:.0} {unit}"));
@@ -144,13 +137,12 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<(String, Vec<String>), 
     Ok((text, slower))
 }
 
-/// Adds a row to `table` for each figure. `series` has the runs of the new program, then of each release.
-fn judge(name: &str, series: &[Vec<Vec<Figure>>], table: &mut String) -> Vec<String> {
+/// Adds a row to `table` for each figure. `series` has the runs of the new program, then of the release.
+fn judge(name: &str, series: &[Vec<Vec<Figure>>; 2], table: &mut String) -> Vec<String> {
     let mut slower = Vec::new();
     for (at, (unit, better, _)) in series[0][0].iter().enumerate() {
         let of = |runs: &Vec<Vec<Figure>>| spread(runs.iter().map(|run| run[at].2).collect());
-        let new = of(&series[0]);
-        let old = series[2..].iter().map(of).fold(of(&series[1]), |best, other| better.best(best, other));
+        let [new, old] = series.each_ref().map(of);
         let [now, before] =
             [new, old].map(|(median, least, most)| format!("{median:.0} ({least:.0}–{most:.0})"));
         let _ = writeln!(table, "| {name} | {unit} | {now} | {before} | {:.2} |", new.0 / old.0);
@@ -178,18 +170,6 @@ mod tests {
             matches!(&slower(719.0, 99.0)[..], [one] if one.ends_with("writes/s, against 1000 (800–1100)"))
         );
         assert!(matches!(&slower(721.0, 101.0)[..], [one] if one.ends_with("ms, against 80 (70–90)")));
-    }
-
-    #[test]
-    fn small_losses_of_several_releases_do_not_add_up() {
-        let slower = |times: &[f64]| {
-            let series = Vec::from_iter(times.iter().map(|time| vec![vec![("µs", Better::Lower, *time)]]));
-            judge("it", &series, &mut String::new()).len()
-        };
-        assert_eq!(
-            [&[120.0, 110.0][..], &[120.0, 110.0, 100.0], &[120.0, 100.0, 110.0]].map(slower),
-            [0, 1, 1]
-        );
     }
 
     #[test]

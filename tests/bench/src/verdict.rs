@@ -12,15 +12,6 @@ pub(crate) enum Better {
 }
 
 impl Better {
-    /// The series with the better median.
-    pub(crate) fn best(self, one: (f64, f64, f64), other: (f64, f64, f64)) -> (f64, f64, f64) {
-        let is_better = match self {
-            Self::Higher => other.0 > one.0,
-            Self::Lower => other.0 < one.0,
-        };
-        if is_better { other } else { one }
-    }
-
     /// Each series is given as its median, its least and its most.
     pub(crate) fn keeps_up(self, (median, ..): (f64, f64, f64), (_, least, most): (f64, f64, f64)) -> bool {
         let speed = match self {

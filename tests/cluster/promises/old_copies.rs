@@ -1,19 +1,13 @@
 //! Tests that the SQL copies of releases pass their check, and go on.
 
-use super::upgrades::{OLD, old_rules, program};
+use super::upgrades::{OLD, program};
 use crate::ledger::sql::{Db, postgres};
 use serde_json::json;
 use support::harness::{Place, until};
 
-/// Releases with earlier rules have no SQL copy.
-const RULES_WITH_SQL: u32 = 7;
-
 #[test]
 #[ignore = "needs QUORATE_OLD"]
 fn copies_of_a_release_pass_their_check_and_go_on() {
-    if old_rules() < RULES_WITH_SQL {
-        return;
-    }
     let Some(postgres) = postgres(&[]) else { return };
     // The copy of the pruned ledger begins late.
     for (format, name) in [("format-1", "whole"), ("format-1", "pruned"), ("rules-6", "contracts")] {

@@ -52,8 +52,7 @@ with Client("new/genesis.toml", key="keys/client.pem") as ledger:
     assert next(iter(ledger.blocks(start=height))).header.height == height
     with ledger.lock("python"):
         pass
-    if hasattr(ledger, "entries"):
-        assert len(ledger.entries("log")) == 11
+    assert len(ledger.entries("log")) == 11
 "#;
 
 #[test]

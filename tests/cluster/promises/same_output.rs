@@ -1,11 +1,8 @@
 //! Tests that commands print for the stored ledgers what the last release prints.
 
-use super::upgrades::{OLD, old_rules, program};
+use super::upgrades::{OLD, program};
 use serde_json::Value;
 use support::harness::{Net, Place, until, words};
-
-/// The last release knows this version of the rules. Earlier ones print fewer fields.
-const LAST_RULES: u32 = 7;
 
 const LEDGERS: [(&str, &str); 8] = [
     ("format-1", "whole"),
@@ -19,7 +16,7 @@ const LEDGERS: [(&str, &str); 8] = [
 ];
 
 const OFFLINE: &str = "genesis show genesis.toml; genesis hash genesis.toml; genesis check genesis.toml
-    verify node0; verify node0 --replay; backup verify saved; key show keys/client.pem; explain Q0417; schema";
+    verify node0; verify node0 --replay; backup verify saved; key show keys/client.pem; explain Q0417";
 
 const ONLINE: &str = "kv list; kv list --limit 2; kv list --consistency agreed; topic list; lease list; app list
     contract list; member list; client list; client show client; client show client --receipt proof.json
@@ -54,14 +51,7 @@ impl Both<'_> {
             let print = |mut command: std::process::Command| {
                 let output = command.current_dir(self.net.dir()).output().unwrap();
                 assert!(output.status.code() != Some(2), "{line}: {output:?}");
-                // The last release prints no `base` with the answer to a query, and has no documents of `setup`.
-                let is_new = |field: &str| {
-                    (line.contains("sql query") && field.starts_with("  \"base\": "))
-                        || (line.trim() == "schema" && field.contains("setup."))
-                };
-                let text = String::from_utf8_lossy(&output.stdout);
-                let known: String = text.split_inclusive('\n').filter(|field| !is_new(field)).collect();
-                (output.status.code(), steady(&known))
+                (output.status.code(), steady(&String::from_utf8_lossy(&output.stdout)))
             };
             let both =
                 || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&arguments)];
@@ -98,9 +88,6 @@ impl Both<'_> {
 #[test]
 #[ignore = "needs QUORATE_OLD"]
 fn commands_print_for_stored_ledgers_what_the_last_release_prints() {
-    if old_rules() < LAST_RULES {
-        return;
-    }
     let mut differences = Vec::new();
     for (format, name) in LEDGERS {
         let place = Place::new();

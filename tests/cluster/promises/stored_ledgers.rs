@@ -38,12 +38,12 @@ fn commits_new_transactions(net: &Net<'_>) {
         same_in_all(net, "stable").is_some_and(|stable| stable > raised)
     });
     net.succeed(&["backup", "create", "raised", "--dir", "node0"]);
-    for (backup, format) in [("before", "format = 1"), ("raised", "format = 2")] {
+    for (backup, is_marked) in [("before", false), ("raised", true)] {
         net.succeed(&["testnet", "kill", "2"]);
         std::fs::remove_dir_all(net.dir().join("node2/data")).unwrap();
         net.succeed(&["backup", "restore", backup, "--dir", "node2"]);
         let meta = std::fs::read_to_string(net.dir().join("node2/data/META.toml")).unwrap();
-        assert!(meta.contains(format), "{backup}: {meta}");
+        assert!(meta.contains("format = 5") && meta.contains("[[rules]]") == is_marked, "{backup}: {meta}");
         net.succeed(&["testnet", "start", "2"]);
         until("node2 follows", || net.run(&["node", "recover", "--dir", "node2"]).status.success());
         until("node2 votes again", || all_equal(net));

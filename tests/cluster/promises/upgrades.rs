@@ -1,12 +1,14 @@
 //! Tests upgrades, on testnets whose replicas run different versions of the program. `QUORATE_OLD`
-//! is the path of a released binary, and `QUORATE_OLD_RULES` the newest version of the rules that it
-//! knows. `QUORATE_OLD_PYTHON` and `QUORATE_OLD_JS` are the folders of its clients.
+//! is the path of the previous release's binary, and `QUORATE_OLD_PYTHON` and `QUORATE_OLD_JS` are the folders
+//! of its clients.
 //! `QUORATE_NEXT` is the path of a binary that supports one more rules version than this build.
-//! `.ci/full upgrades` builds these binaries, and runs the tests against each release.
+//! `.ci/full upgrades` builds these binaries, and runs the tests.
 
-mod since_0_2;
-mod whole_way;
+mod directories;
+mod under_load;
+mod users;
 
+use super::released_clients::{old_python, old_testnet};
 use quorate_client::Outcome;
 use quorate_types::{
     Approval, Declaration, FailReason, LedgerTime, PublicKey, Raise, RaiseTarget, Signature, StoreId,
@@ -29,21 +31,6 @@ const THIS: &str = "this";
 pub(crate) const OLD: &str = "QUORATE_OLD";
 const NEXT: &str = "QUORATE_NEXT";
 
-/// The newest version of the rules that the old program knows.
-pub(crate) fn old_rules() -> u32 {
-    std::env::var("QUORATE_OLD_RULES").expect("QUORATE_OLD_RULES is not set").parse().unwrap()
-}
-
-fn old_knows_raises() -> bool {
-    old_rules() > 1
-}
-
-/// Whether the old program has what version 0.2.0 brought: store format 4, pairs, reopening, roles,
-/// the proxy and contracts.
-pub(crate) fn old_is_0_2_or_later() -> bool {
-    old_rules() >= 6
-}
-
 /// A testnet without a supervisor, in which each replica can run a different version of the
 /// program.
 struct Mixed<'p> {
@@ -53,7 +40,7 @@ struct Mixed<'p> {
 
 impl<'p> Mixed<'p> {
     fn start(place: &'p Place, programs: [&str; 4]) -> Self {
-        Self::of(place.new_testnet(&["--checkpoint-every", "16"]), programs)
+        Self::of(old_testnet(place), programs)
     }
 
     fn of(net: Net<'p>, programs: [&str; 4]) -> Self {
@@ -97,12 +84,6 @@ impl<'p> Mixed<'p> {
     /// Replaces the program of a replica, as docs/operate/upgrading.md describes.
     fn upgrade(&mut self, node: usize, which: &str) {
         self.stop(node);
-        if which == OLD {
-            assert_eq!(self.ends(node, OLD).code(), Some(9), "the old program refuses the new format");
-            let older = if old_knows_raises() { "3" } else { "1" };
-            let (dir, format) = (format!("node{node}"), if old_is_0_2_or_later() { "4" } else { older });
-            self.net.succeed(&["node", "downgrade", "--dir", &dir, "--store-format", format]);
-        }
         self.run(node, which);
         until("all replicas vote after the upgrade", || self.net.status().0);
     }
@@ -162,9 +143,6 @@ async fn an_early_raise_does_not_fork_the_ledger() {
         let mut mixed = Mixed::start(&place, programs);
         let load = load(&mixed);
         let view = mixed.views();
-        if !old_knows_raises() {
-            assert_eq!(mixed.net.fail(&["rules", "raise"], 4)["code"], "Q0702");
-        }
         let client = mixed.net.builder().connect().await.unwrap();
         for declared in [0, 4] {
             let garbage = Signature([7; 64]);
@@ -213,8 +191,7 @@ async fn an_early_raise_does_not_fork_the_ledger() {
 #[ignore = "needs the program of a newer version: see the top of this file"]
 fn operations_of_the_next_rules_fail_until_the_raise() {
     let place = Place::new();
-    let mut mixed = Mixed::start(&place, [THIS; 4]);
-    mixed.net.succeed(&["rules", "raise"]);
+    let mut mixed = Mixed::of(place.new_testnet(&["--checkpoint-every", "16"]), [THIS; 4]);
     let load = load(&mixed);
     let long = "k".repeat(1_500);
     let put = |mixed: &Mixed<'_>, key: &str| {
@@ -246,64 +223,20 @@ fn operations_of_the_next_rules_fail_until_the_raise() {
     assert_eq!(mixed.net.fail(&["verify", "node0", "--replay"], 9)["code"], "Q0808");
 }
 
-/// A member can go back to the old program until it declares itself ready for the new rules. If the
-/// attempt to raise the rules version then fails, the member can go back again once the attempt has
-/// expired. A raise stops at the newest rules that the old program knows, so the member can go back
-/// even after that raise.
+/// A raise stops at the newest rules that every member knows, so all can still go back.
 #[test]
 #[ignore = "needs the program of an older version: see the top of this file"]
-fn a_member_can_downgrade_until_it_has_declared_itself_ready() {
+fn members_go_back_after_a_raise_to_rules_that_the_old_program_knows() {
     let place = Place::new();
     let mut mixed = Mixed::start(&place, [THIS, THIS, THIS, OLD]);
     let load = load(&mixed);
-    mixed.upgrade(0, OLD);
-    mixed.upgrade(0, THIS);
-    if old_knows_raises() {
-        mixed.net.succeed(&["rules", "raise"]);
-        until("the ledger follows the newest rules of the old program", || {
-            let rules = &mixed.net.status().1["nodes"][3]["rules"][0];
-            rules["active"].is_u64() && rules["active"] == rules["known"]
-        });
-        (0..3).for_each(|node| mixed.upgrade(node, OLD));
-        end(load);
-        return mixed.verify_ledger();
-    }
-    // Node3 runs the old program and cannot declare itself ready for the new rules, so
-    // `rules raise` fails.
-    assert_eq!(mixed.net.fail(&["rules", "raise", "--valid-for", "20s"], 4)["code"], "Q0702");
-    mixed.stop(0);
-    let meta = mixed.net.dir().join("node0/data/META.toml");
-    let before = std::fs::read_to_string(&meta).unwrap();
-    assert!(!mixed.net.run(&["node", "downgrade", "--dir", "node0"]).status.success());
-    assert_eq!(mixed.ends(0, OLD).code(), Some(9));
-    assert_eq!(std::fs::read_to_string(&meta).unwrap(), before);
-    mixed.run(0, THIS);
-    until("no data directory records readiness for new rules", || {
-        (0..3).all(|node| {
-            let meta = mixed.net.dir().join(format!("node{node}/data/META.toml"));
-            !std::fs::read_to_string(meta).unwrap().contains("[[rules]]")
-        })
+    mixed.net.succeed(&["rules", "raise"]);
+    until("the ledger follows the newest rules of the old program", || {
+        let rules = &mixed.net.status().1["nodes"][3]["rules"][0];
+        rules["active"].is_u64() && rules["active"] == rules["known"]
     });
-    for node in 0..3 {
-        mixed.upgrade(node, OLD);
-    }
+    (0..3).for_each(|node| mixed.upgrade(node, OLD));
     end(load);
-    mixed.verify_ledger();
-}
-
-#[test]
-#[ignore = "needs the program of an older version: see the top of this file"]
-fn a_ledger_that_a_value_has_stopped_starts_after_the_upgrade() {
-    let place = Place::new();
-    let mut mixed = Mixed::start(&place, [OLD; 4]);
-    crate::ledger::imitations::plant(&mixed.net);
-    (0..4).for_each(|node| mixed.stop(node));
-    if !old_is_0_2_or_later() {
-        assert_eq!(mixed.ends(1, OLD).code(), Some(74), "the old program takes the value for damage");
-    }
-    (0..4).for_each(|node| mixed.run(node, THIS));
-    until("all vote", || mixed.net.status().0);
-    mixed.net.succeed(&["kv", "put", "after", "1"]);
     mixed.verify_ledger();
 }
 
@@ -340,13 +273,7 @@ fn the_old_python_client_verifies_answers_of_a_raised_ledger() {
     let place = Place::new();
     let mixed = Mixed::start(&place, [THIS; 4]);
     mixed.net.succeed(&["rules", "raise"]);
-    let python = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/python/bin/python");
-    let output = Command::new(python)
-        .args(["-c", OLD_PYTHON])
-        .current_dir(mixed.net.dir())
-        .env("PYTHONPATH", program("QUORATE_OLD_PYTHON"))
-        .output()
-        .unwrap();
+    let output = old_python(&mixed.net, OLD_PYTHON).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     mixed.verify_ledger();
 }

@@ -50,9 +50,9 @@ class Installation:
         process.terminate()
         process.wait(PATIENCE_S)
 
-    def upgrade(self, name: str) -> None:
+    def swap(self, name: str, program: Program) -> None:
         self.stop(name)
-        self.start(name, self.new)
+        self.start(name, program)
 
     def check_running(self) -> None:
         for name, process in self.running.items():
@@ -65,8 +65,8 @@ class Installation:
 
         until("`status` exits with 0", all_vote)
 
-    def wait_for_health(self) -> None:
-        until("`why` finds nothing", lambda: is_healthy(self.new.run("why")))
+    def wait_for_health(self, program: Program) -> None:
+        until("`why` finds nothing", lambda: is_healthy(program.run("why")))
 
     def etcdctl(self, *words: str) -> Any:
         """The answer of the proxy, or `None` if there is none."""

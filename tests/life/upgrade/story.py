@@ -1,6 +1,7 @@
-"""What the old program sets up, the upgrade in the order of docs/operate/upgrading.md, and what must hold then."""
+"""What the old program sets up, the way there and back as in docs/operate/upgrading.md, and what must hold then."""
 
 import json
+import re
 from typing import Any
 
 from ..program import Program
@@ -26,30 +27,41 @@ def upgrade(site: Installation) -> None:
     with load.running():
         load.goes_on("before the upgrade")
         until("the ledger outgrows a window", lambda: site.select("select height from head")[0] > WINDOW)
-        for node in NODES:
-            site.upgrade(node)
-            site.wait_for_nodes(new)
-            load.goes_on(f"after the upgrade of {node}")
-        load.proxy_restarts.set()
-        site.upgrade("proxy")
-        load.goes_on("after the upgrade of the proxy")
-        load.proxy_restarts.clear()
-        site.upgrade("follower")
-        load.goes_on("after the upgrade of the follower")
+        swap_all(site, load, new, "the upgrade")
         settle(site)
         seal(new, "new")
         load.goes_on("after the settlement")
+        site.wait_for_health(old)
+        swap_all(site, load, old, "the return")
     load.check_each_write_counts_once()
     check_history(site, load)
     for program in (old, new):
         check_receipts_and_sealed_values(program)
-    site.wait_for_health()
+    site.wait_for_health(new)
     site.stop("follower")
     ask(new, f"sql check --replay --db {COPY}")
     for name in ("proxy", *NODES):
         site.stop(name)
     for node in NODES:
-        ask(new, f"verify {node} --replay")
+        for program in (old, new):
+            ask(program, f"verify {node} --replay")
+        log = (site.folder / f"{node}.log").read_text(encoding="utf-8")
+        assert not re.search("migrat|damaged|malformed", log), f"{node} has converted or refused something"
+
+
+def swap_all(site: Installation, load: Load, program: Program, way: str) -> None:
+    """Gives `program` to one server after the other. Nothing but a restart happens to any of them."""
+    for node in NODES:
+        site.swap(node, program)
+        for command in (site.old, site.new):
+            site.wait_for_nodes(command)
+        load.goes_on(f"after {way} of {node}")
+    load.proxy_restarts.set()
+    site.swap("proxy", program)
+    load.goes_on(f"after {way} of the proxy")
+    load.proxy_restarts.clear()
+    site.swap("follower", program)
+    load.goes_on(f"after {way} of the follower")
 
 
 def call(program: Program, line: str, **request: object) -> Any:
@@ -97,6 +109,6 @@ def check_receipts_and_sealed_values(program: Program) -> None:
 
 
 def check_history(site: Installation, load: Load) -> None:
-    """Only the old proxy's cache can have told the new one the first revision."""
+    """Only the cache can have carried the first revision from one proxy to the next."""
     past = site.etcdctl("get", "--prefix", "etcd/", f"--rev={load.revisions[0]}")
     assert past and past["count"] == 1, "the proxy has lost its history"

@@ -9,3 +9,4 @@ mod links;
 mod packages;
 mod skipping;
 mod tidy;
+mod window;

@@ -1,16 +1,11 @@
-//! Upgrades a ledger that already uses what version 0.2.0 brought. The released clients and the released
-//! proxy keep running under load, roles keep their limits, and a contract keeps counting.
+//! Takes the nodes of a ledger to this program and back. The clients and the proxy of the previous release keep
+//! running under load, roles keep their limits, and a contract keeps counting.
 
-mod coord;
-mod reopened;
-mod trades;
-
-use super::whole_way::{self, follow, old, released_ledger};
-use super::{THIS, program};
+use super::{Mixed, OLD, THIS, program, users};
 use crate::ledger::contracts::counter;
 use crate::ledger::proxy::{Proxy, base64};
 use crate::operate::proposals::text;
-use crate::promises::released_clients::old_command;
+use crate::promises::released_clients::{old, old_command};
 use std::fs::File;
 use std::process::Command;
 use support::harness::{Net, Place, until};
@@ -37,7 +32,7 @@ for (let count = 1; count < 100_000; count++) {
 "#;
 
 struct Users {
-    others: whole_way::Users,
+    others: users::Users,
     script: Process,
     proxy: Proxy,
     revision: i64,
@@ -50,7 +45,7 @@ impl Users {
         node.args(["--input-type=module", "-e", COUNT]).arg(program("QUORATE_OLD_JS")).current_dir(net.dir());
         let script = Process(node.stdout(out).stderr(err).spawn().unwrap());
         Self {
-            others: whole_way::Users::start(net),
+            others: users::Users::start(net),
             script,
             proxy: Proxy::of(old_command(net, &[]), ""),
             revision: 1,
@@ -77,12 +72,13 @@ impl Users {
 
 #[test]
 #[ignore = "needs the program and the JavaScript client of an older version: see the top of upgrades.rs"]
-fn roles_a_contract_and_the_released_proxy_and_clients_outlive_an_upgrade_under_load() {
+fn roles_a_contract_and_the_released_proxy_and_clients_outlive_an_upgrade_and_the_way_back() {
     let place = Place::new();
-    let mut mixed = released_ledger(&place);
+    let mut mixed = Mixed::start(&place, [OLD; 4]);
     std::fs::write(mixed.net.dir().join("count.wasm"), counter(1)).unwrap();
     old(&mixed.net, "key new --out acme.pem");
     for line in [
+        "rules raise",
         "app add coord",
         "contract deploy count --wasm count.wasm",
         "contract call count a --receipt first.json",
@@ -103,9 +99,6 @@ fn roles_a_contract_and_the_released_proxy_and_clients_outlive_an_upgrade_under_
         users.go_on(&mixed.net, &format!("the upgrade of node{node}"));
     }
     let net = &mixed.net;
-    text(net, 1, "rules raise");
-    until("all follow the newest rules", || follow(net, quorate_types::rules::NEWEST));
-    users.go_on(net, "the raise");
 
     // Each version reads what the other has written.
     let proxy = Proxy::start(net, "");
@@ -117,6 +110,12 @@ fn roles_a_contract_and_the_released_proxy_and_clients_outlive_an_upgrade_under_
     net.succeed(&["receipt", "verify", "first.json"]);
     assert_eq!(text(net, 1, "contract call count a --receipt second.json").lines().next(), Some("2"));
     old(net, "receipt verify second.json");
-    drop((users, proxy));
+    drop(proxy);
+    users.revision = before + 1;
+    for node in 0..4 {
+        mixed.upgrade(node, OLD);
+        users.go_on(&mixed.net, &format!("the return of node{node}"));
+    }
+    drop(users);
     mixed.verify_ledger();
 }
