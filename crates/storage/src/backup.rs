@@ -9,7 +9,6 @@
 
 mod copying;
 mod extent;
-mod index_sum;
 mod last_run;
 mod restoring;
 

@@ -9,7 +9,6 @@ mod base;
 mod beginnings;
 mod copying;
 mod dispute;
-mod downgrading;
 mod draft;
 mod extending;
 mod flaws;
@@ -52,7 +51,6 @@ pub use beginnings::ProvenHeader;
 pub(crate) use copying::CopyError;
 pub use dispute::Disputed;
 pub(crate) use dispute::{abstain_up_to, read_disputed, replace_damaged_dispute};
-pub(crate) use downgrading::downgrade;
 pub use extending::{Extended, extend};
 pub use flaws::check;
 pub use kept::KeptBlocks;
@@ -254,7 +252,7 @@ impl<D: Disk> BlockStore<D> {
         Ok(store)
     }
 
-    /// From now on, gives long frames the checksum of store format 5, which older programs take for damage.
+    /// From now on, gives long frames the quick checksum, as a node does. A backup keeps SHA-256.
     pub fn use_quick_checksums(&mut self) {
         self.checksum = Checksum::Quick;
     }
@@ -588,6 +586,8 @@ impl<D: Disk> BlockStore<D> {
     }
 }
 
+#[cfg(test)]
+mod checksum_tests;
 #[cfg(test)]
 mod formula_tests;
 #[cfg(test)]

@@ -62,16 +62,6 @@ struct Meta {
 }
 
 impl Meta {
-    /// Sets `self.format` to the oldest version of the on-disk format that can represent everything
-    /// in the directory.
-    fn set_format(&mut self, has_state_store: bool) {
-        self.format = match (has_state_store, self.rules.is_empty()) {
-            (true, _) => self.format.max(limits::PAGED_STORE_FORMAT),
-            (false, false) => limits::MARKED_STORE_FORMAT,
-            (false, true) => limits::STORE_FORMAT,
-        };
-    }
-
     /// Replaces META.toml atomically. A directory without this file is not a data directory.
     fn write(&self, path: &Path) -> Result<(), DirectoryError> {
         let io = |error| DirectoryError::Io(path.to_owned(), error);
@@ -167,7 +157,7 @@ pub enum DirectoryError {
         expected: String,
     },
     /// A newer version of Quorate wrote the directory.
-    #[error("{path} has format {found}; this program reads formats up to {}", limits::QUICK_STORE_FORMAT)]
+    #[error("{path} has format {found}; this program reads formats up to {}", limits::STORE_FORMAT)]
     TooNew {
         /// The directory.
         path: PathBuf,
@@ -230,10 +220,10 @@ pub fn store_at(path: &Path) -> Result<StoreAt, DirectoryError> {
     Ok(StoreAt { id, node: meta.node, must_be_named: meta.recovered })
 }
 
-/// Whether `path` is a data directory that has completed its migration to the state store.
-pub(crate) fn has_state_store(path: &Path) -> bool {
-    let meta = std::fs::read_to_string(path.join(META)).ok().and_then(|text| toml::from_str(&text).ok());
-    meta.is_some_and(|meta: Meta| meta.format >= limits::PAGED_STORE_FORMAT)
+/// The store format of the data directory at `path`; `None` if it has no readable META.toml.
+pub(crate) fn format_at(path: &Path) -> Option<u32> {
+    let meta: Meta = toml::from_str(&std::fs::read_to_string(path.join(META)).ok()?).ok()?;
+    Some(meta.format)
 }
 
 /// Whether a node runs in the data directory at `path`: see [`DataDirectory::show_running`].
@@ -391,7 +381,7 @@ impl DataDirectory {
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| damaged(error.to_string()))?;
         let format = table.get("format").and_then(toml::Value::as_integer).unwrap_or(0);
         let format = u32::try_from(format).unwrap_or(0);
-        if format > limits::QUICK_STORE_FORMAT {
+        if format > limits::STORE_FORMAT {
             return Err(DirectoryError::TooNew { path: path.to_owned(), found: format });
         }
         let meta: Meta = toml::from_str(text).map_err(|error| damaged(error.to_string()))?;
@@ -480,33 +470,9 @@ impl DataDirectory {
         Ok(path)
     }
 
-    /// The directory's store format.
-    pub fn format(&self) -> u32 {
-        self.meta.format
-    }
-
-    /// Whether the directory keeps its state in the state store rather than in `state.redb`, the
-    /// file that older versions used.
-    pub fn has_state_store(&self) -> bool {
-        self.meta.format >= limits::PAGED_STORE_FORMAT
-    }
-
-    /// Durably records whether the directory uses the state store.
-    pub(crate) fn set_has_state_store(&mut self, has: bool) -> Result<(), DirectoryError> {
-        if self.has_state_store() == has {
-            return Ok(());
-        }
-        self.meta.set_format(has);
-        self.meta.write(&self.path)
-    }
-
-    /// Durably records a `format` with a state store. The directory must use one already.
-    pub(crate) fn set_format(&mut self, format: u32) -> Result<(), DirectoryError> {
-        assert!(
-            self.meta.format.min(format) >= limits::PAGED_STORE_FORMAT,
-            "both formats need a state store"
-        );
-        if std::mem::replace(&mut self.meta.format, format) == format {
+    /// Durably records that the directory has the present store format.
+    pub(crate) fn take_present_format(&mut self) -> Result<(), DirectoryError> {
+        if std::mem::replace(&mut self.meta.format, limits::STORE_FORMAT) == limits::STORE_FORMAT {
             return Ok(());
         }
         self.meta.write(&self.path)

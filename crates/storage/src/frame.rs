@@ -25,9 +25,9 @@ const SEEDING_BYTES: usize = 384;
 /// The checksum that a writer gives to long frames. Readers accept both kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Checksum {
-    /// Every program reads it.
+    /// For backups, and for all files but the log and the block files.
     Sha256,
-    /// XXH3, for the log and the block files of store format 5.
+    /// XXH3, for the log and the block files of a node.
     ///
     /// Who knows the seed of XXH3 can choose a payload whose torn remains pass for it. So the seed depends
     /// on the salt in the log. In a block file it depends on the header, which hashes the payload.
@@ -64,7 +64,6 @@ pub(crate) struct Frame<'a> {
     pub(crate) payload: &'a [u8],
     /// The offset of the next frame.
     pub(crate) end: usize,
-    pub(crate) checksum: Checksum,
 }
 
 /// A position in a sequence of files.
@@ -114,11 +113,11 @@ impl FrameBinding {
         XxHash3_128::oneshot_with_seed(seed, payload).to_be_bytes()
     }
 
-    /// The kind of `checksum`, if it is that of the frame.
-    fn kind_of(&self, checksum: &[u8], offset: usize, head: &[u8], payload: &[u8]) -> Option<Checksum> {
+    /// Whether `checksum`, of either kind, is that of the frame.
+    fn fits(&self, checksum: &[u8], offset: usize, head: &[u8], payload: &[u8]) -> bool {
         let mut kinds =
             [Checksum::Quick, Checksum::Sha256].into_iter().skip(usize::from(payload.len() < LONG_BYTES));
-        kinds.find(|kind| self.checksum(*kind, offset, head, payload) == checksum)
+        kinds.any(|kind| self.checksum(kind, offset, head, payload) == checksum)
     }
 
     /// Appends a frame to `out`. The frame is valid only at `offset` in the file.
@@ -164,7 +163,7 @@ impl FrameBinding {
         let end = offset.checked_add(OVERHEAD)?.checked_add(length)?;
         let payload = bytes.get(12..12 + length)?;
         let checksum = bytes.get(12 + length..OVERHEAD + length)?;
-        self.kind_of(checksum, offset, head, payload).map(|checksum| Frame { mark, payload, end, checksum })
+        self.fits(checksum, offset, head, payload).then_some(Frame { mark, payload, end })
     }
 
     /// The payload of one frame; `None` if the frame is damaged. `bytes` must hold exactly one
@@ -174,8 +173,7 @@ impl FrameBinding {
         let payload = bytes.get(12..bytes.len().checked_sub(16)?)?;
         let length = u32::from_be_bytes(head[..4].try_into().ok()?) as usize;
         let checksum = bytes.get(bytes.len() - 16..)?;
-        (length == payload.len() && self.kind_of(checksum, offset, head, payload).is_some())
-            .then_some(payload)
+        (length == payload.len() && self.fits(checksum, offset, head, payload)).then_some(payload)
     }
 
     /// Whether more than a torn tail follows `offset`, where a file has a damaged frame. All frames
@@ -210,33 +208,8 @@ impl FrameBinding {
             let (length, mut head) = (claimed ^ 1 << bit, head);
             head[..4].copy_from_slice(&length.to_be_bytes());
             let (payload, rest) = bytes[12..].split_at_checked(length as usize)?;
-            self.kind_of(rest.get(..16)?, offset, &head, payload).map(|_| OVERHEAD + payload.len())
+            self.fits(rest.get(..16)?, offset, &head, payload).then_some(OVERHEAD + payload.len())
         })
-    }
-
-    /// Replaces the quick checksums in the block file `bytes`, and returns whether it had any. `None` if the
-    /// search behind a damaged frame would take too long. That search can meet a client's imitations only
-    /// inside the damaged frame, where a change does no harm.
-    pub(crate) fn replace_quick_checksums(&self, bytes: &mut [u8]) -> Option<bool> {
-        /// The search may hash the file this many times.
-        const PASSES: usize = 64;
-        let (mut offset, mut budget, mut has_changed) = (0, PASSES * bytes.len(), false);
-        while let Some((length, mark)) = claimed_head(&bytes[offset..]) {
-            let end = offset + OVERHEAD + length;
-            let is_plausible = mark == Position::default() && end <= bytes.len();
-            budget = budget.checked_sub(if is_plausible { length } else { 0 })?;
-            let Some(frame) = is_plausible.then(|| self.read(bytes, offset)).flatten() else {
-                offset += 1;
-                continue;
-            };
-            if frame.checksum == Checksum::Quick {
-                let checksum = self.checksum(Checksum::Sha256, offset, &bytes[offset..][..12], frame.payload);
-                bytes[end - 16..end].copy_from_slice(&checksum);
-                has_changed = true;
-            }
-            offset = end;
-        }
-        Some(has_changed)
     }
 }
 

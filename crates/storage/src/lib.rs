@@ -51,6 +51,7 @@ pub mod index;
 pub mod log;
 pub mod lost_votes;
 pub mod migration;
+pub mod older;
 pub mod opening;
 pub mod recovery;
 pub mod reopen;

@@ -20,7 +20,7 @@ use crate::disk::Disk;
 use crate::frame::{Checksum, FrameBinding, Position};
 use framing::{Framing, Payload, Salt};
 use quorate_pbft::Log;
-use quorate_types::{LedgerId, Record, limits};
+use quorate_types::{LedgerId, Record};
 use segment::{HEADER_BYTES, Header, name_of, number_of};
 use std::io;
 
@@ -111,7 +111,6 @@ pub struct SegmentedLog<D> {
     framing: Framing,
     /// The framing with a new salt, for a log that has none.
     fresh: Framing,
-    checksum: Checksum,
     tail: Tail,
     /// The highest file number so far. It is the current segment's, if `tail` is open.
     segment: u64,
@@ -172,7 +171,6 @@ impl<D: Disk> SegmentedLog<D> {
             ledger,
             framing: Framing::Salted(salt),
             fresh: Framing::Salted(salt),
-            checksum: Checksum::Sha256,
             tail: Tail::Absent,
             segment: 0,
             segment_bytes: 0,
@@ -205,26 +203,6 @@ impl<D: Disk> SegmentedLog<D> {
     pub fn add_salt(&mut self, records: &[Record]) -> Result<(), LogError> {
         self.framing = self.fresh;
         self.compact(records)
-    }
-
-    /// From now on, gives long frames the checksum of store format 5, which older programs take for damage.
-    pub fn use_quick_checksums(&mut self) {
-        self.checksum = Checksum::Quick;
-    }
-
-    /// Replaces the log atomically with one that holds `records`, and that programs of the store `format`
-    /// can read. Call this function on a log that has written nothing since it was opened.
-    ///
-    /// # Errors
-    /// If the disk fails.
-    pub fn downgrade(mut self, records: &[Record], format: u32) -> Result<(), LogError> {
-        self.checksum = Checksum::Sha256;
-        if format < limits::SALTED_STORE_FORMAT {
-            self.framing = Framing::Plain;
-        }
-        self.compact(records)?;
-        self.spares_on_disk()?.iter().try_for_each(|spare| self.disk.remove(spare))?;
-        Ok(self.disk.sync_directory()?)
     }
 
     /// Creates the next segment with a durable header, and with room for `need` bytes of frames.
@@ -293,7 +271,8 @@ impl<D: Disk> SegmentedLog<D> {
     }
 
     fn push_frames(&mut self, payloads: &[Payload]) {
-        let binding = self.framing.bind(FrameBinding::new(self.ledger, self.segment)).writing(self.checksum);
+        let binding =
+            self.framing.bind(FrameBinding::new(self.ledger, self.segment)).writing(Checksum::Quick);
         self.buffer.reserve(self.framing.size_of(payloads));
         for payload in payloads {
             self.buffer.extend_from_slice(self.framing.prefix());

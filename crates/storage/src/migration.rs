@@ -1,25 +1,18 @@
-//! Converts the ledger's state between its two layouts on disk. A data directory of format 1 or 2
-//! keeps the state in a single *state file*. Later formats keep it in the state store.
+//! Brings a data directory of an [older](crate::older) store format to the present one.
 //!
-//! In both directions, a migration writes a new copy and leaves the source unchanged. The format
-//! number in `META.toml` determines which copy is in use, so the migration takes effect at the
-//! moment when it writes `META.toml`.
-//!
-//! Format 4 adds the salt of the log, and format 5 quick checksums. `META.toml` names a format before
-//! any file uses it, and until none does.
+//! A state file is copied into the state store, and stays unchanged. The format number in `META.toml`
+//! determines which copy is in use, so the migration takes effect at the moment when it writes
+//! `META.toml`. Only then does the log get its salt.
 
-use crate::blocks::audit::{newest_height, read_entries};
-use crate::blocks::{self, BlockStore, Entry, read_disputed, remove_places};
-use crate::directory::{DataDirectory, DirectoryError, STATE_FOLDER};
-use crate::disk::{Disk, RealDisk, SharedDisk};
-use crate::index::stored_entries;
+use crate::directory::{DataDirectory, DirectoryError};
+use crate::disk::{Disk, SharedDisk};
 use crate::log::{LogError, SegmentedLog};
 use crate::state::folder::damaged;
-use crate::state::{OpenedState, StateReader, StateStore, is_damage, open_state};
+use crate::state::{StateStore, is_damage};
 use crate::state_file::{self, FileReader, StateFile};
-use quorate_ledger::tree::TreeSizes;
+use quorate_ledger::tree::{Leaf, TreeSizes};
 use quorate_ledger::{Changes, StateProof, StoredState};
-use quorate_types::{Digest, LedgerId, Record, Seq, limits};
+use quorate_types::{Digest, LedgerId, Record, Seq};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -62,8 +55,11 @@ pub fn import(
         file = checked(&path)?;
     }
     let Some(position) = position else { return Ok(()) };
-    let state = copy_state(&file, &store, position, sizes.cache_bytes / 4, &mut report)?;
-    let (proof, (_, total)) = (file.proof()?, file.counts()?);
+    let (proof, (keys, total)) = (file.proof()?, file.counts()?);
+    let leaves = file.leaves_below(&[])?.map(|leaf| Ok(leaf?));
+    let state = copy_state(leaves, &store, position, sizes, |done| {
+        report(Progress { step: "copies the state", done, total: keys });
+    })?;
     check_root(state.tree.root(), proof.as_ref())?;
     let commit = |records| {
         store.index().add(records)?;
@@ -94,32 +90,32 @@ fn checked(path: &Path) -> io::Result<FileReader> {
     Ok(FileReader::open(path)?)
 }
 
-/// Copies the keys and values from `file` to `store`, in order. Skips the keys that an interrupted
-/// import has already copied. Commits to `store` after about every `step_bytes` bytes.
-fn copy_state(
-    file: &FileReader,
+/// Copies `leaves`, which are in order, to `store`. Skips the keys that an interrupted import has already
+/// copied. Commits in steps that fit into the cache, and reports how many keys are done.
+pub(crate) fn copy_state(
+    leaves: impl Iterator<Item = io::Result<Leaf>>,
     store: &StateStore,
     (height, header_hash): (Seq, Digest),
-    step_bytes: usize,
-    report: &mut impl FnMut(Progress),
+    sizes: TreeSizes,
+    mut report: impl FnMut(u64),
 ) -> io::Result<StoredState> {
     const LEAF_OVERHEAD_BYTES: usize = 32;
     let empty = || StoredState { height, header_hash, tree: store.empty_tree().clone() };
     let mut state = store.stored().map_or_else(empty, |(state, _)| state);
-    let (stored, (total, _)) = (state.tree.key_count(), file.counts()?);
-    let (mut leaves, mut bytes) = (Vec::new(), 0);
-    for (done, leaf) in (1..).zip(file.leaves_below(&[])?) {
+    let (stored, mut leaves) = (state.tree.key_count(), (1..).zip(leaves).peekable());
+    let (mut step, mut bytes) = (Vec::new(), 0);
+    while let Some((done, leaf)) = leaves.next() {
         let (key, value) = leaf?;
         if done <= stored {
             continue;
         }
         bytes += key.len() + value.len() + LEAF_OVERHEAD_BYTES;
-        leaves.push((key, Some(value.into())));
-        if bytes >= step_bytes || done == total {
-            state.tree.apply(&leaves.drain(..).collect::<Changes>())?;
+        step.push((key, Some(value.into())));
+        if bytes >= sizes.cache_bytes / 4 || leaves.peek().is_none() {
+            state.tree.apply(&step.drain(..).collect::<Changes>())?;
             state.tree.save()?;
             store.commit(state.clone(), None, Seq::ZERO)?;
-            report(Progress { step: "copies the state", done, total });
+            report(done);
             bytes = 0;
         }
     }
@@ -146,7 +142,7 @@ fn open_at(
     StateStore::open(disk.clone(), ledger, sizes)
 }
 
-fn check_root(root: Digest, proof: Option<&StateProof>) -> io::Result<()> {
+pub(crate) fn check_root(root: Digest, proof: Option<&StateProof>) -> io::Result<()> {
     match proof.filter(|proof| proof.header.state_root != root) {
         Some(proof) => {
             Err(damaged(format!("the state does not match the header of block {}", proof.header.height)))
@@ -155,145 +151,42 @@ fn check_root(root: Digest, proof: Option<&StateProof>) -> io::Result<()> {
     }
 }
 
-fn unless_missing(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
-}
-
-/// Switches `directory` to the state store, and removes the state file. If `was_damaged` is true,
-/// keeps the file instead, and adds `.damaged` to its name. The caller must have checked the stored
-/// state against the blocks.
+/// Gives `directory` the present format, and its `log` a salt. `records` are the records of the log. The caller
+/// must have [imported](import) any state file, and must not have written to the log.
 ///
 /// # Errors
 /// If the disk fails.
-pub fn finish(directory: &mut DataDirectory, was_damaged: bool) -> Result<(), DirectoryError> {
-    directory.set_has_state_store(true)?;
+pub fn upgrade<D: Disk>(
+    directory: &mut DataDirectory,
+    log: &mut SegmentedLog<D>,
+    records: &[Record],
+) -> Result<(), DirectoryError> {
+    directory.take_present_format()?;
+    if log.is_salted() {
+        return Ok(());
+    }
+    log.add_salt(records).map_err(|error| match error {
+        LogError::Disk(error) => DirectoryError::Io(directory.log(), error),
+        other => DirectoryError::Damaged(directory.log(), other.to_string()),
+    })
+}
+
+/// Removes the state file after an [`upgrade`]. If `was_damaged` is true, keeps the file instead, and adds
+/// `.damaged` to its name. The caller must have checked the stored state against the blocks.
+///
+/// # Errors
+/// If the disk fails.
+pub fn finish(directory: &DataDirectory, was_damaged: bool) -> Result<(), DirectoryError> {
     let file = directory.path().join(state_file::NAME);
     let gone = if was_damaged {
         std::fs::rename(&file, file.with_extension("redb.damaged"))
     } else {
         std::fs::remove_file(&file)
     };
-    unless_missing(gone).map_err(|error| DirectoryError::Io(file, error))
-}
-
-/// Takes `directory` from format 3 or 4 to format 5: gives its `log` a salt, and lets both stores write
-/// quick checksums. `records` are the records of the log.
-///
-/// # Errors
-/// If the disk fails.
-pub fn upgrade<D: Disk>(
-    directory: &mut DataDirectory,
-    (log, records): (&mut SegmentedLog<D>, &[Record]),
-    blocks: &mut BlockStore<RealDisk>,
-) -> Result<(), DirectoryError> {
-    directory.set_format(limits::QUICK_STORE_FORMAT)?;
-    log.use_quick_checksums();
-    blocks.use_quick_checksums();
-    if log.is_salted() { Ok(()) } else { log.add_salt(records).map_err(|error| log_failed(directory, error)) }
-}
-
-/// Takes `directory` back to `format`, which is 3 or 4. Leaves an older format as it is.
-///
-/// # Errors
-/// If the disk fails, or the log is damaged.
-pub fn downgrade_frames(
-    directory: &mut DataDirectory,
-    ledger: LedgerId,
-    format: u32,
-) -> Result<(), DirectoryError> {
-    if directory.format() < format {
-        return Ok(());
+    match gone {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(DirectoryError::Io(file, error)),
+        _ => Ok(()),
     }
-    RealDisk::open(&directory.blocks())
-        .and_then(|mut disk| blocks::downgrade(&mut disk, ledger))
-        .map_err(|error| DirectoryError::Io(directory.blocks(), error))?;
-    let rewrite = || {
-        let (log, found) = SegmentedLog::open(RealDisk::open(&directory.log())?, ledger)?;
-        log.downgrade(&found.records, format)
-    };
-    if directory.format() > format {
-        rewrite().map_err(|error| log_failed(directory, error))?;
-    }
-    directory.set_format(format)
-}
-
-fn log_failed(directory: &DataDirectory, error: LogError) -> DirectoryError {
-    match error {
-        LogError::Disk(error) => DirectoryError::Io(directory.log(), error),
-        other => DirectoryError::Damaged(directory.log(), other.to_string()),
-    }
-}
-
-/// Converts the state store in `directory` back to a state file, and its frames to those of format 3,
-/// so that older programs can open the directory.
-///
-/// # Errors
-/// If the disk fails, or the state or the blocks are damaged.
-pub fn downgrade(directory: &mut DataDirectory, ledger: LedgerId) -> Result<(), DirectoryError> {
-    let path = directory.path().to_owned();
-    let failed = |error: io::Error| match is_damage(&error) {
-        true => DirectoryError::Damaged(path.clone(), error.to_string()),
-        false => DirectoryError::Io(path.clone(), error),
-    };
-    if directory.has_state_store() {
-        export(directory, ledger).map_err(failed)?;
-        downgrade_frames(directory, ledger, limits::PAGED_STORE_FORMAT)?;
-        directory.set_has_state_store(false)?;
-    } else {
-        // A restore writes `*.places` files, which an older program would not keep up to date.
-        RealDisk::open(&directory.blocks()).and_then(|mut disk| remove_places(&mut disk)).map_err(failed)?;
-    }
-    unless_missing(std::fs::remove_dir_all(path.join(STATE_FOLDER))).map_err(failed)
-}
-
-/// Writes a state file from the state store. The file's indexes cannot be copied from the store's
-/// index: they need the original lookup keys, and the store's index holds only hashes of those
-/// keys. So this function rebuilds the indexes from the blocks.
-fn export(directory: &DataDirectory, ledger: LedgerId) -> io::Result<()> {
-    let mut blocks = RealDisk::open(&directory.blocks())?;
-    let newest = newest_height(&blocks, ledger)?;
-    if read_disputed(&blocks, ledger)?.is_some_and(|disputed| disputed.to > newest) {
-        return Err(damaged(
-            "the node has set blocks aside; before you downgrade, run it until it has caught up",
-        ));
-    }
-    // Remove the `*.places` files, which record where each block is in the block files. An older
-    // program changes the block files without updating these records, so they would become wrong.
-    remove_places(&mut blocks)?;
-    std::fs::remove_dir_all(directory.transfer()?)?;
-    let path = directory.path().join(state_file::NAME);
-    unless_missing(std::fs::remove_file(&path))?;
-    let file = StateFile::open(&path)?;
-    let OpenedState::Open(state) = open_state(directory.path(), ledger)? else { return Ok(()) };
-    check_root(state.root(directory.path())?, state.proof())?;
-    fill_state_file(&file, &state, &blocks, ledger)
-}
-
-/// Writes `state` into the empty `file`, with the index of the `blocks` that lead to it.
-pub(crate) fn fill_state_file(
-    file: &StateFile,
-    state: &StateReader,
-    blocks: &RealDisk,
-    ledger: LedgerId,
-) -> io::Result<()> {
-    let (height, mut entries, mut written) = (state.position().0, Vec::new(), Ok(()));
-    let read = read_entries(blocks, ledger, |entry, _| {
-        let Entry::Block(stored) = entry else { return true };
-        if stored.block.header.height <= height {
-            entries.extend(stored_entries(&stored));
-        }
-        if entries.len() >= RECORDS_PER_WRITE {
-            written = file.add_to_index(std::mem::take(&mut entries));
-        }
-        written.is_ok() && stored.block.header.height < height
-    });
-    read.map_err(damaged)?;
-    written.and_then(|()| file.add_to_index(entries))?;
-    let mut draft = file.begin_replacing()?;
-    for leaf in state.leaves_below(&[])? {
-        draft.add([leaf?])?;
-    }
-    Ok(draft.finish(state.position(), state.proof())?)
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ mod damage;
 mod every_key;
 mod ledger;
 mod load;
-mod migration;
 mod plan;
 mod reader;
 mod stall;
@@ -15,7 +14,7 @@ mod start;
 
 pub(crate) use plan::Plan;
 
-use crate::processes::{disk_mib, peak, resident_mib};
+use crate::processes::{peak, resident_mib};
 use crate::table::spread;
 use checkpoints::Checkpoints;
 use checks::Checks;
@@ -104,7 +103,6 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     if net.logged(&["state_installed"]).is_empty() {
         return Err("the wiped member fetched no state".to_owned());
     }
-    let fresh_mib = disk_mib(&net.path(CHANGED, "data/state"));
 
     checks.run(Check::Stall, stall::check);
     checks.run(Check::EveryKey, every_key::check);
@@ -112,10 +110,6 @@ fn measure(ledger: &Ledger<'_>, checks: &mut Checks<'_>) -> Result<Vec<Figure>, 
     ledger.note_peaks();
     net.run(&["testnet", "down", "."])?;
     checks.record("verify", (0..MEMBERS).try_for_each(|member| net.verify(member, &[]).map(drop)));
-    // The migration check needs the expected size of the migrated state store. A migration leaves
-    // about half of the pages unused, so expect twice the size of a state store that was just
-    // fetched from peers.
-    checks.run(Check::Migration, |ledger| migration::check(ledger, 2.0 * fresh_mib));
     Ok(figures)
 }
 

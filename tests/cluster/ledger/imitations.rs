@@ -26,7 +26,7 @@ fn segment(net: &Net<'_>, node: usize, number: u64) -> PathBuf {
 
 /// Stores a value that imitates frames, and writes on until every log reuses the file with that
 /// value as its third segment. The ledger must be new, with a checkpoint after every 16 blocks.
-pub(crate) fn plant(net: &Net<'_>) {
+fn plant(net: &Net<'_>) {
     const GUESSES: usize = 8_000;
     const PADDING: usize = 16_000;
     let ledger = ledger_of(net);
@@ -75,16 +75,6 @@ fn a_ledger_of_format_3_opens_with_imitations_behind_the_end_of_its_log() {
     net.succeed(&["kv", "put", "after", "1"]);
     until("all replicas vote", || all_equal(&net));
     net.succeed(&["testnet", "down"]);
-    let meta = || std::fs::read_to_string(net.dir().join("node0/data/META.toml")).unwrap();
-    assert!(meta().contains("format = 5"));
-
-    for (asked, format) in [("4", 4), ("3", 3), ("4", 3)] {
-        assert_eq!(
-            net.json(&["node", "downgrade", "--dir", "node0", "--store-format", asked])["format"],
-            format
-        );
-        assert!(meta().contains(&format!("format = {format}")));
-    }
-    net.succeed(&["testnet", "up", "--detach"]);
-    until("all replicas vote again", || all_equal(&net));
+    let meta = std::fs::read_to_string(net.dir().join("node0/data/META.toml")).unwrap();
+    assert!(meta.contains("format = 5"));
 }

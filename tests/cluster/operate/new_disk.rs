@@ -59,7 +59,8 @@ fn whatever_verifies_is_restored_onto_a_new_disk() {
         let restored = net.json(&["backup", "restore", backup, "--dir", "node0"]);
         assert_eq!(restored["height"], verified["certified"], "{backup}");
         assert_eq!(net.json(&["verify", "disk"])["state"], verified["state"], "{backup}");
-        assert_eq!(path("disk/state.redb").metadata().unwrap().permissions().mode() & 0o777, 0o600);
+        assert_eq!(path("disk/state").metadata().unwrap().permissions().mode() & 0o777, 0o700);
+        assert!(!path("disk/state.redb").exists(), "{backup} leaves nothing to migrate");
     }
     net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
     until("the node serves the ledger", || {

@@ -24,6 +24,7 @@ pub(crate) fn restore(
 ) -> Result<(StoreId, Seq)> {
     let mut topics = read_state(files, trust)?;
     let ledger = (trust.ledger(), trust.genesis().parameters.window);
+    let sizes = config.storage.tree_sizes();
     let restored = quorate_node::init_from_backup(config, move |draft: &Path| {
         let mut check = |certificate: &BlockCertificate| {
             trust.check_certificate(certificate).map(drop).map_err(|error| error.to_string())
@@ -34,7 +35,8 @@ pub(crate) fn restore(
             }
             progress(read);
         };
-        let height = quorate_storage::backup::restore(&files.data, draft, ledger, &mut check, &mut see)?;
+        let height =
+            quorate_storage::backup::restore(&files.data, draft, ledger, sizes, &mut check, &mut see)?;
         topics.map(TopicAudit::finish).transpose().map_err(BackupError::OldEntries)?;
         Ok(height)
     });

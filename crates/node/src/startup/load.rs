@@ -12,7 +12,6 @@ use quorate_codec::Caps;
 use quorate_crypto::Ed25519Verifier;
 use quorate_ledger::ResumedTransfer;
 use quorate_pbft::Recovered;
-use quorate_storage::migration::upgrade;
 use quorate_storage::recovery::{self, RecoveryError, Resumed, stable_certificate};
 use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog, TransferFile};
 use quorate_types::{BlockCertificate, Members, Record};
@@ -96,7 +95,7 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
     let kept = previous.stores.take().and_then(|open| stores::take_over(open, &found.records));
     previous.was_taken_over = kept.is_some();
     let log_and_records = (&mut log, &mut found.records);
-    let (mut stores, Resumed { members, recovered }) = match kept {
+    let (stores, Resumed { members, recovered }) = match kept {
         Some(mut stores) => {
             let checks = (&Ed25519Verifier as _, genesis.parameters.window);
             let ledger_stores = (&mut stores.blocks, &stores.machine);
@@ -111,7 +110,6 @@ pub(crate) fn load(config: &FileConfig, keys: &Keys, previous: &mut Previous) ->
         )?,
     };
     let records = found.records;
-    upgrade(&mut directory, (&mut log, &records), &mut stores.blocks)?;
     let member = find_seat(keys, &handovers, &members)?;
     directory.rebind(&member.identity())?;
     keys.promote(&member)?;

@@ -9,6 +9,7 @@ use quorate_crypto::Ed25519Verifier;
 use quorate_ledger::applications;
 use quorate_storage::blocks::{Disputed, KeptBlocks};
 use quorate_storage::directory::is_sealed;
+use quorate_storage::migration::{finish, upgrade};
 use quorate_storage::recovery::{self, LedgerSource, Opened, OpenedLedger, Repair, Resumed};
 use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog};
 use quorate_types::{Genesis, LedgerId, Record};
@@ -69,8 +70,9 @@ pub(crate) fn open(
     };
     let migrates =
         migration::import(directory, &source.state, (ledger, source.sizes)).map_err(NodeError::Disk)?;
+    upgrade(directory, log.0, log.1)?;
     let mut was_damaged = false;
-    let (opened, resumed) = source.start(log, &Ed25519Verifier, |error, repair| {
+    let (mut opened, resumed) = source.start(log, &Ed25519Verifier, |error, repair| {
         let repair = match repair {
             Repair::Abstain => {
                 return tracing::error!(
@@ -91,12 +93,10 @@ pub(crate) fn open(
             "the state is damaged: {error}. This replica {repair}"
         );
     })?;
-    quorate_storage::migration::finish(directory, was_damaged)?;
+    opened.blocks.use_quick_checksums();
+    finish(directory, was_damaged)?;
     if migrates {
-        tracing::info!(
-            event = "migration_finished",
-            "the state is migrated; to undo this, run: quorate node downgrade"
-        );
+        tracing::info!(event = "migration_finished", "the state is migrated");
     }
     Ok((reported(opened), resumed))
 }

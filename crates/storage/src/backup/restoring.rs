@@ -1,33 +1,35 @@
 //! Makes a node's data directory from a backup (D10).
 
 use super::copying::check_proof;
-use super::index_sum::IndexSum;
-use super::{BackupError, CertificateCheck, Expected, Extent, STATE_FILE, at, blocks_in, lock_for_reading};
+use super::{BackupError, CertificateCheck, Expected, Extent, at, blocks_in, lock_for_reading};
 use crate::blocks::{BlockStore, CopyError, Entry, StoredBlock, read_base};
-use crate::directory::{create_folder, has_state_store};
+use crate::directory::{STATE_FOLDER, create_folder};
 use crate::disk::RealDisk;
 use crate::handovers::Handovers;
+use crate::index::stored_entries;
 use crate::log::SegmentedLog;
-use crate::migration::fill_state_file;
+use crate::migration::{check_root, copy_state};
 use crate::reopened;
-use crate::state::{OpenedState, is_damage, open_state};
-use crate::state_file::StateFile;
+use crate::state::{OpenedState, StateReader, StateStore, is_damage, open_state};
 use quorate_crypto::header_hash;
-use quorate_crypto::keys::owner_only;
 use quorate_ledger::StateProof;
+use quorate_ledger::tree::TreeSizes;
+use quorate_pbft::Log;
 use quorate_types::{
     BlockCertificate, CertificateKind, CheckpointProof, Epoch, LedgerId, Record, Seq, View, limits,
 };
-use std::fs::File;
+use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 /// Copies a backup into a new data directory. Returns the height of the last copied block.
 ///
 /// Reads the block files once, and proves the blocks by their hashes and the newest certificate. `check`
 /// gets only that certificate, and those from which the node starts. `see` gets each block, and the
-/// number of bytes read so far. The caller must verify the handovers, and the root of the state.
+/// number of bytes read so far. The caller must verify the handovers.
 ///
-/// Also derives the index from the blocks. The node gets the backup's own only if that is the same.
+/// Derives the index from the blocks. Anybody who can write to a backup can compute its checksums, so those
+/// prove nothing about the backup's own index. `sizes` bounds the memory for the state.
 ///
 /// The backup may have passed through other storage, which drops empty folders, changes modes and
 /// adds files of its own. It may also be a copy of a node's data directory.
@@ -44,6 +46,7 @@ pub fn restore(
     backup: &Path,
     data: &Path,
     (ledger, window): (LedgerId, u64),
+    sizes: TreeSizes,
     check: CertificateCheck<'_>,
     see: &mut dyn FnMut(&StoredBlock, u64),
 ) -> Result<Seq, BackupError> {
@@ -70,6 +73,7 @@ pub fn restore(
     let (expected, folder) = (at(backup, Expected::read(backup, ledger, data))?, blocks_in(backup));
     let (source, copies) = (at(&folder, RealDisk::open(&folder))?, data.join("blocks"));
     let mut blocks = at(&copies, RealDisk::open(&copies).and_then(|disk| BlockStore::open(disk, ledger)))?;
+    blocks.use_quick_checksums();
     if let Some(base) = read_base(&source, ledger).map_err(|error| BackupError::Source(error.into()))? {
         check_proof(&base.header, &base.certificate, check)?;
         if base.header.height > height {
@@ -78,12 +82,18 @@ pub fn restore(
         at(&copies, blocks.restart_after(base.header, base.certificate))?;
     }
     let mut highest = Highest { of_any_kind: of_state.clone(), checkpoint: of_state };
-    let (mut extent, mut index) = (Extent::after(blocks.base()), IndexSum::up_to(height));
+    let pages = data.join(STATE_FOLDER);
+    let disk = at(&pages, create_folder(&pages).and_then(|()| RealDisk::open(&pages)))?;
+    let store = at(&pages, StateStore::open(Arc::new(disk), ledger, sizes))?;
+    let (mut extent, mut indexed) = (Extent::after(blocks.base()), Ok(()));
     // A replica stores no certificate that is further behind its last block (M8).
     let late = window.saturating_add(limits::RECENT_BLOCKS as u64);
     let copied = blocks.copy_from(&source, (height, late), |entry, read| match entry {
         Entry::Block(stored) => {
-            index.add(&stored);
+            // The node indexes the later blocks when it executes them.
+            if indexed.is_ok() && stored.block.header.height <= height {
+                indexed = store.index().add_entries(&stored_entries(&stored));
+            }
             see(&stored, read);
         }
         Entry::Certificate(certificate) => {
@@ -117,17 +127,7 @@ pub fn restore(
     let newest = newest.map_or(Seq::ZERO, |newest| newest.height);
     let upto = newest.min(proof.height().plus(window));
     at(&copies, blocks.keep_up_to(upto))?;
-    let (from, to) = (backup.join(STATE_FILE), data.join(STATE_FILE));
-    if from.exists() && !has_state_store(backup) {
-        copy_file(&from, &to)?;
-        if !index.is_in(&to)? {
-            at(&to, std::fs::remove_file(&to))?;
-        }
-    }
-    if !to.exists() {
-        let proven = at(&copies, RealDisk::open(&copies))?;
-        at(&to, fill_state_file(&StateFile::open(&to)?, &state, &proven, ledger))?;
-    }
+    at(&pages, indexed.and_then(|()| store_state(&state, &store, sizes)))?;
     match reopened::carry(backup, data, ledger) {
         Err(error) if is_damage(&error) => return Err(BackupError::OldEntries(error)),
         carried => at(backup, carried)?,
@@ -140,11 +140,17 @@ pub fn restore(
         let anchor =
             Record::Anchor { epoch, view, active, stable_checkpoint: proof.clone(), local_checkpoint: proof };
         let directory = data.join("wal");
-        let (log, _) = SegmentedLog::open(at(&directory, RealDisk::open(&directory))?, ledger)?;
-        // The restored directory has store format 1 or 2 until a node migrates it.
-        log.downgrade(&[anchor], quorate_types::limits::STORE_FORMAT)?;
+        let (mut log, _) = SegmentedLog::open(at(&directory, RealDisk::open(&directory))?, ledger)?;
+        log.compact(&[anchor])?;
     }
     Ok(upto)
+}
+
+/// Durably copies `state` into `store`, together with the index that the store has got.
+fn store_state(state: &StateReader, store: &StateStore, sizes: TreeSizes) -> io::Result<()> {
+    let copied = copy_state(state.leaves_below(&[])?, store, state.position(), sizes, |_| {})?;
+    check_root(copied.tree.root(), state.proof())?;
+    store.commit(copied, state.proof().cloned(), Seq::ZERO).map(drop)
 }
 
 /// The highest certificates of a backup.
@@ -192,12 +198,4 @@ fn copy_handovers(from: &Path, to: &Path, ledger: LedgerId) -> Result<(), Backup
     let Ok(source) = RealDisk::open(from) else { return Ok(()) };
     let handovers = at(from, Handovers::new(source, ledger).from(Epoch::ZERO, usize::MAX))?;
     at(to, handovers.iter().try_for_each(|handover| copies.keep(handover)))
-}
-
-/// Copies a file without its mode: the node must be able to write the copy, and nobody else may
-/// read it.
-fn copy_file(from: &Path, to: &Path) -> Result<(), BackupError> {
-    let mut source = at(from, File::open(from))?;
-    let mut copy = at(to, owner_only().create_new(true).open(to))?;
-    at(to, std::io::copy(&mut source, &mut copy).and_then(|_| copy.sync_all()))
 }

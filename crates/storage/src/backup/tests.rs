@@ -3,7 +3,7 @@ use crate::log::SegmentedLog;
 use crate::recovery::replay;
 use crate::simulated::SimulatedDisk;
 use crate::state::tests::{leaves_in, leaves_of, reader_of};
-use crate::{DataDirectory, Identity, StateStore, StoredBlock, migration};
+use crate::{DataDirectory, Identity, StateStore, StoredBlock};
 use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id, merkle_root, null_batch_digest};
 use quorate_ledger::tree::{Tree, TreeSizes};
 use quorate_ledger::{StoredState, applications};
@@ -15,6 +15,10 @@ use std::sync::Arc;
 const LEDGER: LedgerId = LedgerId([7; 32]);
 const OTHER_LEDGER: LedgerId = LedgerId([8; 32]);
 
+fn tree(height: u64) -> Tree {
+    Tree::from_leaves([(b"key".to_vec(), height.to_be_bytes().to_vec())])
+}
+
 fn header(height: u64) -> Header {
     let parent = if height > 1 { header_hash(&header(height - 1)) } else { Digest([1; 32]) };
     let empty = merkle_root(Vec::<Vec<u8>>::new());
@@ -23,6 +27,7 @@ fn header(height: u64) -> Header {
         batch_digest: null_batch_digest(),
         transactions_root: empty,
         results_root: empty,
+        state_root: tree(height).root(),
         ..Header::for_tests(LEDGER, Seq::new(height))
     }
 }
@@ -34,8 +39,7 @@ fn certificate(height: u64, kind: CertificateKind) -> BlockCertificate {
 
 fn state(height: u64) -> (StoredState, BlockCertificate) {
     let header_hash = header_hash(&header(height));
-    let leaves = vec![(b"key".to_vec(), height.to_be_bytes().to_vec())];
-    let state = StoredState { height: Seq::new(height), header_hash, tree: Tree::from_leaves(leaves) };
+    let state = StoredState { height: Seq::new(height), header_hash, tree: tree(height) };
     (state, certificate(height, CertificateKind::Checkpoint))
 }
 
@@ -68,7 +72,7 @@ fn finish(
 
 /// Restores a backup as if all signatures were valid.
 fn restore_signed(path: &Path, data: &Path, ledger: (LedgerId, u64)) -> Result<Seq, BackupError> {
-    restore(path, data, ledger, &mut |_| Ok(()), &mut |_, _| {})
+    restore(path, data, ledger, TreeSizes::TINY, &mut |_| Ok(()), &mut |_, _| {})
 }
 
 /// Makes a data directory from a backup. Returns the height of the last copied block, and the
@@ -79,6 +83,11 @@ fn restored(path: &Path, data: &Path, ledger: LedgerId, window: u64) -> (Seq, Da
     let filled: Result<_, Box<dyn std::error::Error>> =
         DataDirectory::recover_with(data, "node", &identity, |draft| Ok(fill(draft)?));
     (filled.unwrap().1, DataDirectory::open(data, std::slice::from_ref(&identity)).unwrap())
+}
+
+fn store_of(directory: &DataDirectory, ledger: LedgerId) -> StateStore {
+    let disk = RealDisk::open(&directory.state().unwrap()).unwrap();
+    StateStore::open(Arc::new(disk), ledger, TreeSizes::TINY).unwrap()
 }
 
 fn log_of(directory: &DataDirectory, ledger: LedgerId) -> Vec<Record> {
@@ -116,6 +125,9 @@ fn a_backup_adds_new_blocks_and_can_be_restored() {
     let stored = reader_of(opened.path(), LEDGER);
     assert_eq!(stored.position(), (second.height, second.header_hash));
     assert_eq!((leaves_in(&stored), &stored.proof().unwrap().certificate), (leaves_of(&second.tree), &proof));
+    assert_eq!(crate::directory::format_at(opened.path()), Some(5));
+    assert!(!opened.path().join(STATE_FILE).exists(), "nothing is left to migrate");
+    assert!(SegmentedLog::open(RealDisk::open(&opened.log()).unwrap(), LEDGER).unwrap().0.is_salted());
     let records = log_of(&opened, LEDGER);
     let [Record::Anchor { stable_checkpoint: stable, local_checkpoint: local, .. }] = &records[..] else {
         panic!("{records:?}")
@@ -145,7 +157,7 @@ fn d10_a_restore_verifies_only_the_certificates_from_which_the_node_starts() {
             checked.push(certificate.height.get());
             if certificate.height.get() == forged { Err("forged".to_owned()) } else { Ok(()) }
         };
-        let restored = restore(&path, &data, (LEDGER, 16), &mut check, &mut |_, _| {});
+        let restored = restore(&path, &data, (LEDGER, 16), TreeSizes::TINY, &mut check, &mut |_, _| {});
         (restored, checked)
     };
     let (restored, checked) = with_forged(20);
@@ -212,7 +224,7 @@ fn a_ledger_without_a_checkpoint_can_be_backed_up() {
     let path = place.path().join("copy");
     let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
     let member = |id: u8| GenesisMember::new(format!("node{id}"), key(id), key(100 + id));
-    let genesis = Genesis::new("young", LedgerTime(1), (0..4).map(member).collect());
+    let genesis = Genesis::new("young", LedgerTime(1), (0..4).map(member).collect()).with_first_rules();
     let ledger = genesis_ledger_id(&genesis);
     let start = || Machine::genesis(&genesis, applications()).unwrap();
     let (disk, mut machine) = (SimulatedDisk::new(), start());
@@ -234,9 +246,7 @@ fn a_ledger_without_a_checkpoint_can_be_backed_up() {
     }
     let (height, opened) = restored(&path, &place.path().join("data"), ledger, 256);
     assert_eq!((height, log_of(&opened, ledger)), (Seq::new(2), Vec::new()));
-    let target: Arc<dyn crate::disk::SharedDisk> = Arc::new(SimulatedDisk::new());
-    migration::import(opened.path(), &target, (ledger, TreeSizes::TINY), |_| {}).unwrap();
-    let store = StateStore::open(target, ledger, TreeSizes::TINY).unwrap();
+    let store = store_of(&opened, ledger);
     assert_eq!(store.position(), Some(Seq::ZERO));
     let mut blocks = BlockStore::open(RealDisk::open(&opened.blocks()).unwrap(), ledger).unwrap();
     let replayed =
@@ -438,11 +448,8 @@ fn d10_a_restore_takes_no_false_record_from_the_index() {
     let forged = crate::index::IndexEntry { height, index: 0, id, number: vec![1], appended };
     backup.state.add_to_index(vec![forged]).unwrap();
     finish(backup, state(8)).unwrap();
-    restored(&path, &data, LEDGER, 8);
-    assert_eq!(
-        crate::state_file::FileReader::open(&data.join(STATE_FILE)).unwrap().counts().unwrap(),
-        (1, 0)
-    );
+    let store = store_of(&restored(&path, &data, LEDGER, 8).1, LEDGER);
+    assert_eq!((store.position(), store.index().stored_records()), (Some(Seq::new(8)), 0));
 }
 
 /// Without that certificate, a restore would stop a window above the state.

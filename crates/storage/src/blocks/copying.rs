@@ -7,7 +7,7 @@ use super::old::matches_header;
 use super::reader::{ReadFrame, WINDOW_BYTES};
 use super::{BlockStore, Entry, StoredBlock, read_entry};
 use crate::disk::Disk;
-use crate::frame::{Checksum, FrameBinding, Position};
+use crate::frame::{FrameBinding, Position};
 use quorate_crypto::header_hash;
 use quorate_types::{BlockCertificate, Digest, Seq};
 use std::collections::VecDeque;
@@ -49,12 +49,11 @@ impl<D: Disk> Copier<'_, D> {
             Entry::Block(stored) => self.add_block(stored, place)?,
             Entry::Certificate(certificate) => self.add_certificate(certificate, place)?,
         }
-        // A checksum covers the position of its frame, so a frame that moves needs a new one. So does a frame
-        // with a quick checksum, which the format of the new store does not allow.
-        if (at.file, at.offset, Checksum::Sha256) == (file, frame.offset, frame.checksum) {
+        // A checksum covers the position of its frame, so a frame that moves needs a new one.
+        if (at.file, at.offset) == (file, frame.offset) {
             self.pending.extend_from_slice(frame.bytes);
         } else {
-            let binding = FrameBinding::new(self.store.ledger, at.file);
+            let binding = FrameBinding::new(self.store.ledger, at.file).writing(self.store.checksum);
             binding.write(at.offset, Position::default(), frame.payload, &mut self.pending);
         }
         if self.pending.len() >= WINDOW_BYTES {

@@ -28,7 +28,7 @@ fn bytes_in(folder: &Path, suffix: &str) -> u64 {
 fn stored_bytes(quorum: u16, puts: u64, value_bytes: u16) -> u64 {
     let key = |name: &str| TestSigner::named(name).public_key();
     let member = |id| GenesisMember::new(format!("n{id}"), key(&format!("v{id}")), key(&format!("t{id}")));
-    let mut genesis = Genesis::new("room", LedgerTime(1), (0..4_u8).map(member).collect());
+    let mut genesis = Genesis::new("room", LedgerTime(1), (0..4_u8).map(member).collect()).with_first_rules();
     let parameters = &mut genesis.parameters;
     (parameters.checkpoint_every, parameters.window, parameters.depth) = (BLOCKS, 2 * BLOCKS, 4);
     let named = |name: &str| NamedKey { name: name.to_owned(), key: key(name) };

@@ -3,7 +3,7 @@
 use super::location::FrameLocation;
 use super::{is_bad_sector, name_of};
 use crate::disk::Disk;
-use crate::frame::{self, Checksum, FrameBinding};
+use crate::frame::{self, FrameBinding};
 use crate::state::folder::unreadable;
 use quorate_types::LedgerId;
 use std::io;
@@ -48,7 +48,6 @@ pub(super) struct ReadFrame<'a> {
     /// The whole frame, including its header and checksum.
     pub(super) bytes: &'a [u8],
     pub(super) payload: &'a [u8],
-    pub(super) checksum: Checksum,
 }
 
 /// Reads the frames of one block file in order.
@@ -90,12 +89,7 @@ impl FrameReader {
             return Ok(None);
         };
         self.offset = frame.end;
-        Ok(Some(ReadFrame {
-            offset,
-            bytes: &unread[..frame.end - offset],
-            payload: frame.payload,
-            checksum: frame.checksum,
-        }))
+        Ok(Some(ReadFrame { offset, bytes: &unread[..frame.end - offset], payload: frame.payload }))
     }
 
     /// Whether an intact frame follows the damaged frame at which the reader has stopped.

@@ -3,8 +3,7 @@
 //! every marked version.
 //!
 //! A node adds a mark before it declares support for the next rules version, and before it stores
-//! blocks that were executed under newer rules. A marked directory cannot be converted back to
-//! store format 1, because older programs could then open it.
+//! blocks that were executed under newer rules.
 
 use super::{DataDirectory, DirectoryError, Meta};
 use quorate_ledger::{UnknownRules, applications};
@@ -115,7 +114,6 @@ impl DataDirectory {
             return Ok(());
         }
         self.meta.rules = marks;
-        self.meta.set_format(self.has_state_store());
         self.meta.write(&self.path)
     }
 }

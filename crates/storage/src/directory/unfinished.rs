@@ -100,7 +100,7 @@ impl Unfinished {
             until_ms: None,
         };
         let meta = Meta {
-            format: limits::SALTED_STORE_FORMAT,
+            format: limits::STORE_FORMAT,
             ledger: identity.ledger.to_string(),
             node: node.to_owned(),
             vote: identity.vote.to_string(),

@@ -36,8 +36,7 @@ pub(crate) struct RunInfo {
 }
 
 impl RunInfo {
-    /// Stands for the blocks up to `last`, which the index may lack. It has no file, so versions up to
-    /// 0.3.0 take the index for damaged, and rebuild it.
+    /// Stands for the blocks up to `last`, which the index may lack. It has no file.
     pub(crate) fn lacking(last: Seq) -> Self {
         Self { number: 0, salt: 0, records: 0, last }
     }

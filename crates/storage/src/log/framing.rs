@@ -5,6 +5,7 @@
 //! with the log's *salt*: random bytes that never leave the log's files.
 
 use crate::frame::{self, Frame, FrameBinding, Position};
+use crate::older;
 use quorate_types::Record;
 use quorate_types::mutants::{Mutant, mutant};
 
@@ -40,7 +41,7 @@ impl Payload {
 pub(super) enum Framing {
     /// Each frame begins with the salt.
     Salted(Salt),
-    /// The layout of store formats 1 to 3, which has no salt.
+    /// The layout of store formats 1 to 3, which has no salt: see [`older`].
     Plain,
 }
 
@@ -107,28 +108,9 @@ impl<'a> Frames<'a> {
                 .filter(|at| self.bytes[*at] == salt[0])
                 .filter_map(|at| self.at(at))
                 .any(proves),
-            Framing::Plain => self
-                .plain_successors(damaged, mark)
+            Framing::Plain => older::plain_successors(self.bytes, damaged, mark)
                 .into_iter()
                 .any(|next| std::iter::successors(self.at(next), |frame| self.at(frame.end)).any(proves)),
         }
-    }
-
-    /// The offsets at which the frame after a damaged plain frame may begin.
-    ///
-    /// A search at every offset would find a client's imitations. So this function follows only the
-    /// damaged frame's own length, and only if at most one bit of its head has changed. Recovery
-    /// takes worse damage for a torn tail, and the peers then report any lost votes (D6).
-    fn plain_successors(&self, damaged: Position, before: Option<Position>) -> Vec<usize> {
-        let Some(before) = before else { return vec![super::segment::PLAIN_HEADER_BYTES] };
-        let Some((length, mark)) = self.head_at(damaged.offset) else { return Vec::new() };
-        // A frame either begins a write, or has the mark of the frame before it.
-        let distance = |expected: Position| (expected.pack() ^ mark.pack()).count_ones();
-        let lengths = match distance(damaged).min(distance(before)) {
-            0 => (0..u32::BITS).map(|bit| length ^ 1 << bit).chain([length]).collect(),
-            1 => vec![length],
-            _ => Vec::new(),
-        };
-        lengths.into_iter().map(|length| damaged.offset + frame::OVERHEAD + length).collect()
     }
 }

@@ -2,12 +2,10 @@
 
 use super::LogError;
 use super::framing::{Frames, Framing, Salt};
-use crate::frame::{Frame, FrameBinding, OVERHEAD, Position};
-use quorate_codec::decode_record;
+use crate::frame::{Frame, FrameBinding, Position};
+use crate::older::{self, PLAIN_HEADER_BYTES};
 use quorate_types::LedgerId;
 
-/// The size of the header frame of a segment without a salt.
-pub(super) const PLAIN_HEADER_BYTES: usize = OVERHEAD + 9;
 /// The size of the header frame of a segment with a salt.
 pub(super) const HEADER_BYTES: usize = PLAIN_HEADER_BYTES + size_of::<Salt>();
 
@@ -112,17 +110,10 @@ impl Segment {
         Ok(Some(segment))
     }
 
-    /// Whether the log can have written the intact `frame` after the frames read so far. Without a
-    /// salt, a client's imitation may lie exactly at the end of the log.
+    /// Whether the log can have written the intact `frame` after the frames read so far.
     fn may_continue_with(&self, frame: &Frame<'_>) -> bool {
-        if self.framing != Framing::Plain {
-            return true;
-        }
-        let is_payload = match frame.payload {
-            [] => self.payloads.last().is_none_or(|(_, last)| !last.is_empty()),
-            record => decode_record(record).is_ok(),
-        };
-        is_payload && [self.mark, self.end_position()].contains(&frame.mark)
+        let last = self.payloads.last().map(|(_, payload)| &payload[..]);
+        self.framing != Framing::Plain || older::may_follow(frame, last, [self.mark, self.end_position()])
     }
 
     fn frames(&self) -> Frames<'_> {

@@ -3,9 +3,10 @@
 //! A node may take any fault there for an interrupted write, because its peers tell it if votes are
 //! missing (D6). A reopening has no peers to ask.
 
-use super::segment::{HEADER_BYTES, Header, PLAIN_HEADER_BYTES, Segment, name_of, number_of};
+use super::segment::{HEADER_BYTES, Header, Segment, name_of, number_of};
 use crate::disk::Disk;
 use crate::frame::OVERHEAD;
+use crate::older::PLAIN_HEADER_BYTES;
 use quorate_types::LedgerId;
 use std::io;
 

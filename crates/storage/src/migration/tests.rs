@@ -2,10 +2,13 @@
 //! by release 244d9de.
 
 use super::*;
-use crate::index::{IndexEntry, Record};
+use crate::blocks::Entry;
+use crate::blocks::audit::read_entries;
+use crate::index::{IndexEntry, stored_entries};
 use crate::state::tests::{CUTS, after_cut, copied_to, leaves_in, leaves_of, reader_of};
-use crate::{Disk, Identity, SimulatedDisk};
-use quorate_ledger::tree::{Leaf, Tree};
+use crate::state::{OpenedState, open_state};
+use crate::{Identity, RealDisk, SimulatedDisk};
+use quorate_ledger::tree::Tree;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
@@ -133,19 +136,6 @@ impl Old {
             self.migrates_to(&after_cut(&disk, cut));
         }
     }
-
-    /// Reads the records of the index from the old state file. Skips records that refer to pruned
-    /// blocks.
-    fn records(&self) -> Vec<Record> {
-        let (file, mut records) = (FileReader::open(&self.file()).unwrap(), Vec::new());
-        let first = self.entries.first().map_or(Seq::ZERO, |entry| entry.height);
-        let see = |record: Record| {
-            records.extend((record.1.0 >= first).then_some(record));
-            Ok(())
-        };
-        file.each_record(see).unwrap();
-        records
-    }
 }
 
 #[test]
@@ -159,17 +149,19 @@ fn a_pruned_ledger_migrates_after_a_failure_at_any_operation() {
 }
 
 #[test]
-fn a_file_that_was_not_closed_and_has_no_checkpoint_migrates_both_ways() {
+fn a_file_that_was_not_closed_and_has_no_checkpoint_migrates() {
     let (place, mut directory, ledger) = directory_of("panicked");
     let opened = || open_state(place.path(), ledger).unwrap();
     assert!(matches!(opened(), OpenedState::NotClosed));
     let disk: Arc<dyn SharedDisk> = Arc::new(RealDisk::open(&directory.state().unwrap()).unwrap());
     import(place.path(), &disk, (ledger, TreeSizes::TINY), |_| {}).unwrap();
     assert!(matches!(opened(), OpenedState::Empty), "{:?}", opened());
-    finish(&mut directory, false).unwrap();
-    assert!(directory.has_state_store() && matches!(opened(), OpenedState::Empty));
-    downgrade(&mut directory, ledger).unwrap();
-    assert!(!directory.has_state_store() && matches!(opened(), OpenedState::Empty));
+    let (mut log, _) = SegmentedLog::open(SimulatedDisk::new(), ledger).unwrap();
+    upgrade(&mut directory, &mut log, &[]).unwrap();
+    assert_eq!(meta_in(place.path())["format"].as_integer(), Some(5));
+    assert_eq!(crate::older::state_file_in(place.path()), None, "the file is no longer in use");
+    finish(&directory, false).unwrap();
+    assert!(!place.path().join(state_file::NAME).exists() && matches!(opened(), OpenedState::Empty));
 }
 
 #[test]
@@ -205,42 +197,6 @@ fn d4_a_damaged_file_is_reported_as_damage() {
         assert!(is_damage(&error), "{error}");
         assert_eq!(old.store(disk).proof(), None);
     }
-    finish(&mut old.directory, true).unwrap();
+    finish(&old.directory, true).unwrap();
     assert!(!old.file().exists() && old.file().with_extension("redb.damaged").exists());
-}
-
-#[test]
-fn a_downgrade_restores_the_state_file() {
-    for mut old in ["whole", "pruned"].map(Old::new) {
-        let (path, records) = (old.directory.path().to_owned(), old.records());
-        let check = |old: &Old, format| {
-            assert_eq!(meta_in(&path)["format"].as_integer(), Some(format));
-            assert_eq!((old.file().exists(), path.join(STATE_FOLDER).exists()), (format == 1, format == 3));
-            let reader = reader_of(&path, old.ledger);
-            assert_eq!((reader.position(), reader.proof()), (old.position, old.proof.as_ref()));
-            assert!(leaves_in(&reader) == old.leaves);
-        };
-        old.import(RealDisk::open(&old.directory.state().unwrap()).unwrap()).unwrap();
-        finish(&mut old.directory, false).unwrap();
-        check(&old, 3);
-        for _ in 0..2 {
-            downgrade(&mut old.directory, old.ledger).unwrap();
-            check(&old, 1);
-            assert_eq!(old.records(), records);
-        }
-    }
-}
-
-#[test]
-fn a_downgrade_completes_the_replacement_of_a_block_file() {
-    let (_place, mut directory, ledger) = directory_of("whole");
-    directory.set_has_state_store(true).unwrap();
-    let mut blocks = RealDisk::open(&directory.blocks()).unwrap();
-    let (old, new) = ("0000000000000001.blk", "0000000000000002.blk");
-    let bytes = blocks.read(old).unwrap();
-    blocks.rename(old, &format!("{new}.replaces.{old}")).unwrap();
-    blocks.create("fetched.new", 1).unwrap();
-    downgrade_frames(&mut directory, ledger, 3).unwrap();
-    assert_eq!(blocks.list().unwrap(), [new]);
-    assert!(blocks.read(new).unwrap() == bytes);
 }

@@ -2,13 +2,12 @@
 
 use super::error::{Flaw, ReopenError};
 use crate::backup::lock_for_reading;
-use crate::directory::{
-    DirectoryError, STATE_FOLDER, has_running_node, has_state_store, owner_of, seal_of, vet,
-};
+use crate::directory::{DirectoryError, STATE_FOLDER, has_running_node, owner_of, seal_of, vet};
 use crate::disk::{RealDisk, SharedDisk};
+use crate::older::state_file_in;
 use crate::simulated_disks::SimulatedDisks;
 use crate::state::is_damage;
-use crate::state_file::{self, FileReader};
+use crate::state_file::FileReader;
 use quorate_crypto::{genesis_ledger_id, header_hash};
 use quorate_ledger::genesis_header;
 use quorate_types::{Epoch, Genesis, LedgerId, PublicKey, Seq, StoreId};
@@ -117,8 +116,7 @@ impl Source {
         };
         let folder =
             |name: &str| Some(Arc::new(RealDisk::open(&path.join(name)).ok()?) as Arc<dyn SharedDisk>);
-        let file = path.join(state_file::NAME);
-        let state = if file.is_file() && !has_state_store(path) {
+        let state = if let Some(file) = state_file_in(path) {
             StateAt::File(file)
         } else {
             folder(STATE_FOLDER).map_or(StateAt::Nowhere, StateAt::Store)

@@ -3,9 +3,10 @@
 use super::folder::Folder;
 use super::manifest::Manifest;
 use super::open_pages;
-use crate::directory::{STATE_FOLDER, has_state_store};
+use crate::directory::STATE_FOLDER;
 use crate::disk::{Access, RealDisk};
 use crate::index::Index;
+use crate::older::state_file_in;
 use crate::state_file::{self, FileReader};
 use quorate_ledger::StateProof;
 use quorate_ledger::tree::{Leaf, Tree, TreeSizes};
@@ -56,10 +57,10 @@ impl std::fmt::Debug for StateReader {
 /// # Errors
 /// If the state is damaged or cannot be read.
 pub fn open_state(directory: &Path, ledger: LedgerId) -> io::Result<OpenedState> {
-    let (store, file) = (directory.join(STATE_FOLDER), directory.join(state_file::NAME));
-    if file.exists() && !has_state_store(directory) {
+    if let Some(file) = state_file_in(directory) {
         return open_file(&file);
     }
+    let store = directory.join(STATE_FOLDER);
     if !store.try_exists()? {
         return Ok(OpenedState::Empty);
     }

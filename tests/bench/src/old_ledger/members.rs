@@ -6,7 +6,7 @@ use quorate_client::governance::joiner;
 use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_ledger::{SealedBlock, Versions};
 use quorate_proof::TrustRoot;
-use quorate_storage::{BlockStore, DataDirectory, Identity, RealDisk, SegmentedLog, migration};
+use quorate_storage::{DataDirectory, Identity};
 use quorate_types::{
     Approval, BlockCertificate, CertificateKind, Change, Declaration, Epoch, Governance, LedgerId,
     LedgerTime, Raise, RaiseTarget, Ready, ReplicaId, Seq, Signature, raise,
@@ -57,7 +57,7 @@ impl<'t> Members<'t> {
             let read = |name: &str| Ed25519Signer::read_file(&folder.join(name), None);
             let keys = Keys { vote: read(VOTE_FILE)?, transport: read(TRANSPORT_FILE)? };
             let data = DataDirectory::open(&folder.join("data"), &[keys.identity(trust.ledger())])?;
-            if data.has_state_store() || data.log().read_dir()?.next().is_some() {
+            if data.path().join("state").exists() || data.log().read_dir()?.next().is_some() {
                 let fix = "create another testnet with `quorate testnet new`, and do not start it";
                 return Err(format!("node{member} has a ledger already: {fix}").into());
             }
@@ -116,20 +116,13 @@ impl<'t> Members<'t> {
     }
 
     /// Writes the present keys, and marks the data directories as nodes would have done by `time`.
-    pub(super) fn store(
-        self,
-        (log, blocks): (&mut SegmentedLog<RealDisk>, &mut BlockStore<RealDisk>),
-        time: LedgerTime,
-        versions: Versions,
-    ) -> Fallible<()> {
+    pub(super) fn store(self, time: LedgerTime, versions: Versions) -> Fallible<()> {
         for Member { folder, keys, mut data } in self.all {
             for (name, key) in [(VOTE_FILE, &keys.vote), (TRANSPORT_FILE, &keys.transport)] {
                 std::fs::remove_file(folder.join(name))?;
                 key.write_file(&folder.join(name), None)?;
             }
             data.rebind(&keys.identity(self.trust.ledger()))?;
-            migration::finish(&mut data, false)?;
-            migration::upgrade(&mut data, (log, &[]), blocks)?;
             data.mark_as_of(time, &[(raise::LEDGER, versions.ledger)])?;
         }
         Ok(())

@@ -22,9 +22,6 @@ pub(super) enum Check {
     /// Corrupt random bytes in a replica's files. Check that the replica gives no wrong answer, and
     /// that it recovers
     Damage,
-    /// Kill a replica many times while it migrates its state to the new format on disk. Check that
-    /// the final state has the certified state root
-    Migration,
 }
 
 #[derive(Debug, Args)]
@@ -67,9 +64,6 @@ pub(crate) struct Plan {
     /// In the `every-key` check, how many MiB of memory a replica may use in addition to its cache
     #[arg(long, default_value_t = 260, requires = "check")]
     pub(super) floor_mib: u32,
-    /// How many times the `migration` check must kill a replica in the middle of a migration
-    #[arg(long, default_value_t = 100, value_parser = at_least_one, requires = "check")]
-    pub(super) kills: usize,
 }
 
 impl Plan {

@@ -66,16 +66,12 @@ fn d10_a_copy_refuses_whatever_the_hashes_do_not_prove() {
     }
 }
 
-/// A restored directory has a format that older programs open.
 #[test]
-fn d10_a_copy_has_no_quick_checksums() {
+fn d10_a_copy_takes_frames_with_quick_checksums() {
     let stored = block_after(None, vec![1; 2_000]);
-    let [mut quick, mut plain, mut copy] =
-        [(); 3].map(|()| Store::open(SimulatedDisk::new(), LEDGER).unwrap());
+    let [mut quick, mut copy] = [(); 2].map(|()| Store::open(SimulatedDisk::new(), LEDGER).unwrap());
     quick.use_quick_checksums();
-    quick.append(stored.clone()).and_then(|()| plain.append(stored)).unwrap();
+    quick.append(stored.clone()).unwrap();
     copy.copy_from(&quick.disk, (Seq::ZERO, 4), |_, _| {}).unwrap();
-    let [quick, plain, copy] =
-        [quick, plain, copy].map(|store| store.disk.read("0000000000000001.blk").unwrap());
-    assert!(copy == plain && copy != quick);
+    assert_eq!(Store::open(copy.disk, LEDGER).unwrap().block(Seq::new(1)).unwrap(), Some(stored));
 }

@@ -26,18 +26,17 @@ fn target(version: u32, until_ms: u64) -> RaiseTarget {
 }
 
 /// While the ledger might switch to a newer version of its rules, older programs must not open the
-/// data directory. Format 2 keeps them out: they read only format 1, and leave a directory of
-/// format 2 untouched.
+/// data directory.
 #[test]
-fn a_directory_has_format_2_while_a_raise_may_happen() {
+fn a_directory_is_marked_while_a_raise_may_happen() {
     let (_place, path) = made();
     let fresh = text(&path);
-    assert!(fresh.contains("format = 1") && !fresh.contains("rules"), "{fresh}");
+    assert!(fresh.contains("format = 5") && !fresh.contains("rules"), "{fresh}");
     let mut directory = DataDirectory::open(&path, &[identity()]).unwrap();
     directory.mark_for(&target(2, 70)).unwrap();
-    assert!(text(&path).contains("format = 2"));
+    assert!(text(&path).contains("[[rules]]"));
     directory.mark_as_of(LedgerTime(70), &[(raise::LEDGER, 1)]).unwrap();
-    assert!(text(&path).contains("format = 2"), "a block of that time may hold the raise");
+    assert!(text(&path).contains("[[rules]]"), "a block of that time may hold the raise");
     directory.mark_as_of(LedgerTime(71), &[(raise::LEDGER, 1)]).unwrap();
     assert_eq!(text(&path), fresh);
 }

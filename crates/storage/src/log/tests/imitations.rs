@@ -131,22 +131,19 @@ fn d4_any_flipped_bit_of_a_synced_frame_is_noticed() {
 }
 
 #[test]
-fn a_log_gains_and_loses_its_salt_whole_at_every_disk_operation() {
+fn a_log_gains_its_salt_whole_at_every_disk_operation() {
     let ways: [fn(usize) -> usize; 3] = [|_| 0, |len| len, |len| len / 2];
-    for (salted, way) in [true, false].into_iter().flat_map(|salted| ways.map(|way| (salted, way))) {
-        let before = reusing(imitations(salted, 3, 0, &[]), SEGMENT, salted);
+    for way in ways {
+        let before = reusing(imitations(false, 3, 0, &[]), SEGMENT, false);
         for at in 0.. {
             let disk = before.fork();
             disk.fail_at(disk.operations() + at);
-            let converted =
-                open(&disk).and_then(
-                    |(mut log, found)| if salted { log.downgrade(&found, 3) } else { log.add_salt(&found) },
-                );
+            let converted = open(&disk).and_then(|(mut log, found)| log.add_salt(&found));
             disk.crash(way);
             let (log, found) = open(&disk).unwrap();
             assert_eq!(found, records(0..2), "operation {at}");
             if converted.is_ok() {
-                assert_eq!(log.is_salted(), !salted);
+                assert!(log.is_salted());
                 break;
             }
         }
