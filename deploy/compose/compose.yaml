@@ -20,6 +20,10 @@ x-program: &program
 
 x-replica: &replica
   <<: *program
+  environment:
+    <<: *environment
+    # The ports are published only on loopback. This is no line of quorate.toml, since the volumes outlast the image.
+    QUORATE_API__PLAIN: "true"
   # Replicas must not wait for each other, since none is ready before three run.
   depends_on:
     setup: {condition: service_completed_successfully}

@@ -36,7 +36,8 @@ for name in $members; do
   quorate -q key new --role replica --out "$name"
   set -- "$@" --member "$name/member.toml@$name:7238"
 done
-quorate genesis new --name compose --out client/genesis.toml "$@"
+# Only this machine reaches the ports, so a first try needs neither a certificate nor a key to read.
+quorate genesis new --name compose --registry closed --plain --out client/genesis.toml "$@"
 for name in $members; do
   # `node recover` needs a client's key.
   cp client/genesis.toml client/client.pem "$name"

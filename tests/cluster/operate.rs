@@ -18,6 +18,7 @@ pub(crate) mod operating;
 mod organisations;
 mod owners;
 mod pair;
+mod plain;
 pub(crate) mod proposals;
 mod raises;
 pub(crate) mod recording;

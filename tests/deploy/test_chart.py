@@ -48,6 +48,13 @@ def test_a_node_keeps_all_blocks_unless_days_are_given(values, days):
     assert {one["name"]: one.get("value") for one in node["env"]}.get("QUORATE_STORAGE__RETAIN_DAYS") == days
 
 
+@pytest.mark.parametrize(("values", "plain"), [("{}", None), ("tls: false", "true")])
+def test_a_node_does_without_tls_only_on_request(values, plain):
+    [node] = render(values)["StatefulSet/trade-bob"]["template"]["spec"]["containers"]
+    assert {one["name"]: one.get("value") for one in node["env"]}.get("QUORATE_API__PLAIN") == plain
+    assert "plain" not in render(values, "data")["ConfigMap/trade-config"]["quorate.toml"]
+
+
 def test_only_the_named_clients_may_reach_the_proxy():
     nodes, proxies = render(PROXY)["NetworkPolicy/trade"]["ingress"]
     assert nodes == {"ports": [{"port": 7238, "protocol": "TCP"}, {"port": 7238, "protocol": "UDP"}]}

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import yaml
 
-from support.tools import DEPLOY, run
+from support.tools import DEPLOY, MEMBERS, run
 
 
 def services(profile="*"):
@@ -16,6 +16,12 @@ def services(profile="*"):
 
 def test_ports_are_published_only_on_loopback():
     assert {port["host_ip"] for service in services().values() for port in service.get("ports", [])} == {"127.0.0.1"}
+
+
+def test_only_the_variables_let_the_replicas_do_without_tls():
+    """The volumes of an older release lack the setting, and its program would refuse it."""
+    assert all(services()[name]["environment"]["QUORATE_API__PLAIN"] == "true" for name in MEMBERS)
+    assert "plain =" not in (DEPLOY / "compose/setup.sh").read_text()
 
 
 def test_the_sql_copy_runs_only_on_request():

@@ -13,8 +13,9 @@ pytestmark = pytest.mark.containers
 
 SETUP = """
 quorate key new --out client.pem > client.pub
+quorate key new --role operator --out operator.pem > operator.pub
 quorate key new --role replica --out alice
-quorate genesis new --name one --allow-crash-only --https --client app=client.pub \\
+quorate genesis new --name one --allow-crash-only --client app=client.pub --operator admin=operator.pub \\
   --member alice/member.toml@127.0.0.1:7238
 quorate tls new --host 127.0.0.1 --ca ledger --out alice
 printf '[api]\\ntls-cert = "tls.pem"\\ntls-key = "tls-key.pem"' > alice/quorate.toml

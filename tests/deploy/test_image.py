@@ -13,11 +13,12 @@ pytestmark = pytest.mark.containers
 # No quorum forms without the container. Its published UDP port is the only way between the two.
 SETUP = """
 quorate key new --out client.pem > client.pub
+quorate key new --role operator --out operator.pem > operator.pub
 for name in alice bob; do quorate key new --role replica --out $name; done
-quorate genesis new --name two --allow-crash-only --client app=client.pub \\
+quorate genesis new --name two --allow-crash-only --plain --client app=client.pub --operator admin=operator.pub \\
   --member alice/member.toml@127.0.0.1:7238 --member bob/member.toml@127.0.0.1:7239
 cp genesis.toml alice
-printf '[node]\\ngenesis = "genesis.toml"\\n[api]\\nlisten = "0.0.0.0:7238"\\n' > alice/quorate.toml
+printf '[node]\\ngenesis = "genesis.toml"\\n[api]\\nlisten = "0.0.0.0:7238"\\nplain = true\\n' > alice/quorate.toml
 printf '[api]\\nlisten = "127.0.0.1:7239"\\n[peer]\\nlisten = "127.0.0.1:7239"\\n' > bob/quorate.toml
 quorate node init --dir bob
 """

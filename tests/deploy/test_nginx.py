@@ -15,8 +15,10 @@ pytestmark = pytest.mark.containers
 
 SETUP = """
 quorate key new --out client.pem > client.pub
+quorate key new --role operator --out operator.pem > operator.pub
 quorate key new --role replica --out alice
-quorate genesis new --name one --allow-crash-only --client app=client.pub --member alice/member.toml@127.0.0.1:7238
+quorate genesis new --name one --allow-crash-only --registry closed --plain --client app=client.pub \\
+  --operator admin=operator.pub --member alice/member.toml@127.0.0.1:7238
 sed -i s,http://127.0.0.1:7238,https://127.0.0.1:443, genesis.toml
 quorate tls new --host 127.0.0.1 --out .
 printf '[api]\\nidle-timeout-seconds = 5' > alice/quorate.toml

@@ -413,6 +413,10 @@ impl From<NodeError> for Failure {
                     ref other => other.fix(),
                 })
             }
+            NodeError::Tls(quorate_node::TlsError::Needed(_)) => failure
+                .why("that address is beyond loopback, so others on the network could read and alter requests, answers and access tokens")
+                .fix("create a certificate, and name it in api.tls-cert and api.tls-key: quorate tls add --host HOST --out DIR")
+                .fix("or, if you trust the network, set api.plain = true"),
             NodeError::Tls(_) => failure
                 .why("the node's TLS settings are incomplete, or a file that they name is missing or unusable")
                 .fix("if the node has no certificate yet: quorate tls add --host HOST --out DIR")

@@ -19,6 +19,7 @@ pub(crate) mod errors;
 pub(crate) mod expiring;
 pub(crate) mod headers;
 pub(crate) mod health;
+pub(crate) mod hosts;
 pub(crate) mod http;
 pub(crate) mod lists;
 pub(crate) mod members;

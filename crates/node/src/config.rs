@@ -72,6 +72,8 @@ pub struct ApiSection {
     /// CA certificates, in PEM format. If set, each client must present a certificate issued by one
     /// of these CAs.
     pub tls_clients: Option<PathBuf>,
+    /// Allows the client API to listen beyond loopback without TLS.
+    pub plain: bool,
     /// How many transactions per second one client key may submit to this node. By default there is
     /// no such limit.
     pub client_rate: Option<NonZeroU32>,
@@ -109,6 +111,7 @@ impl Default for ApiSection {
             tls_cert: None,
             tls_key: None,
             tls_clients: None,
+            plain: false,
             client_rate: None,
             access_log: None,
             access_log_mib,
@@ -214,7 +217,8 @@ impl Default for StorageSection {
 }
 
 impl StorageSection {
-    pub(crate) fn tree_sizes(&self) -> TreeSizes {
+    /// The sizes of the state's cache and pages.
+    pub fn tree_sizes(&self) -> TreeSizes {
         let usual = TreeSizes::default();
         // A write hashes all leaves of its row again. Where that is slow, smaller rows repay their memory.
         let row_leaves = if quorate_crypto::lacks_sha_instructions() { 3 } else { usual.row_leaves };
@@ -309,6 +313,11 @@ impl FileConfig {
                 "node.name is {:?}, which has no effect: the name of this member is {name:?}; remove the setting",
                 node.name
             ));
+        }
+        if api.plain && api.tls_cert.is_some() {
+            found.push(
+                "api.plain has no effect with api.tls-cert: the client API accepts only TLS".to_owned(),
+            );
         }
         if api.access_log.is_none() && api.access_log_mib != ApiSection::default().access_log_mib {
             found.push("api.access-log-mib has no effect without api.access-log".to_owned());

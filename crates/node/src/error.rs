@@ -54,6 +54,8 @@ pub enum NodeError {
 /// Why the client API cannot use TLS.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
+    #[error("the client API would listen on {0} without TLS")]
+    Needed(SocketAddr),
     #[error("set both api.tls-cert and api.tls-key, or neither; api.tls-clients needs both")]
     Half,
     #[error("{0} has no usable certificate or key in PEM: {1}")]

@@ -39,27 +39,22 @@ pub use api::certificate::certificate_warning;
 pub use api::chain::certificate_expiry_ms;
 pub use api::errors::WAITS_TO_JOIN;
 pub use api::server_tls::ServerTls;
-pub use api::status::{LACKS_OPENING, NOT_ADMITTED, TO_ADMIT, VOTES_FROM};
+pub use api::status::{LACKS_OPENING, NOT_ADMITTED, VOTES_FROM};
 pub use api::waiting::waiting_at;
 pub use config::FileConfig;
 pub use diagnostics::logging::{Prioritised, for_journal, init_logging, init_logging_with_colour};
-pub use diagnostics::slow_disk::SLOW_DISK;
 pub use diagnostics::stall::results_text;
 pub use diagnostics::{metrics, recording};
-pub use error::NodeError;
+pub use error::{NodeError, TlsError};
 pub use node::{RunningNode, run, run_with};
-pub use pipeline::clock_guard::CLOCK_LEAP;
 pub use pipeline::disk_space::free_bytes;
 pub use pipeline::dispatch::{Outgoing, stream_of};
-pub use pipeline::history::HISTORY_GAP;
-pub use pipeline::inherited::{OLD_ENTRIES_DAMAGED, OLD_ENTRIES_MISSING};
-pub use pipeline::pair::PRIMARY_CLOCK;
+pub use pipeline::rules::outdated_release;
 pub use quorate_storage::directory::{StoreAt, is_sealed, store_at};
 pub use signals::stop_signal;
 pub use startup::epochs::{SLOW_LOOKUP, gateways};
 pub use startup::identity::{Keys, LocalMember, MEMBER_FILES, VOTE_FILES, load_member, make_next_keys};
 pub use startup::init::{init, init_from_backup, init_recovered, is_initialised};
-pub use startup::migration::{Downgrade, downgrade, downgrade_frames};
 
 /// Gives `bytes` to the private parsers of this crate, and panics if one misbehaves.
 #[cfg(feature = "fuzzing")]

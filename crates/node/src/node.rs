@@ -113,8 +113,8 @@ pub async fn run_with(
     });
     let mut stop = std::pin::pin!(async { drop(stop.await) });
     let listen = config.api.listen;
-    let listener = quorate_system::listen(listen).map_err(|error| NodeError::Listen(listen, error))?;
     let tls = RenewedTls::load(&config.api)?;
+    let listener = quorate_system::listen(listen).map_err(|error| NodeError::Listen(listen, error))?;
     let log = AccessLog::open(&config.api)?;
     let disk = Arc::new(DiskWatch::new(config.node.dir.clone(), &config.storage));
     loop {
@@ -347,9 +347,6 @@ fn start(
     let listener =
         TcpListener::from_std(listener).map_err(|error| NodeError::Listen(config.api.listen, error))?;
     let api = listener.local_addr().map_err(|error| NodeError::Listen(config.api.listen, error))?;
-    if tls.is_none() && !api.ip().is_loopback() {
-        tracing::warn!(event = "plain_api", "the client API listens on {api} without TLS");
-    }
     let socket = previous.peer_socket.take().map_or_else(|| Network::bind(config.peer.listen), Ok)?;
     let socket = previous.peer_socket.insert(socket);
     let (network, events) = {

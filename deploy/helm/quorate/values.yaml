@@ -30,6 +30,7 @@ shellImage: debian:bookworm-slim
 ledgerConfigMap: ""
 
 # With TLS, each member's Secret also holds tls.pem and tls-key.pem, and the ConfigMap trust.pem.
+# false sets api.plain, and suits only a network that you trust.
 tls: true
 
 # A Secret with client.pem. The proxy signs with it, and so do commands in a node's container.

@@ -42,11 +42,14 @@ impl RenewedTls {
     /// Reads the TLS files that `api` names. Returns `None` if `api` names no files.
     ///
     /// # Errors
-    /// If the files are unusable, or one is missing.
+    /// If the files are unusable, or one is missing, or if the API needs TLS and `api` names none.
     pub(crate) fn load(api: &ApiSection) -> Result<Option<Arc<Self>>, TlsError> {
         let (certificate, key) = match (api.tls_cert.clone(), api.tls_key.clone()) {
             (Some(certificate), Some(key)) => (certificate, key),
-            (None, None) if api.tls_clients.is_none() => return Ok(None),
+            (None, None) if api.tls_clients.is_none() => {
+                let may_be_plain = api.plain || api.listen.ip().to_canonical().is_loopback();
+                return if may_be_plain { Ok(None) } else { Err(TlsError::Needed(api.listen)) };
+            }
             _ => return Err(TlsError::Half),
         };
         Self::of_files(certificate, key, api.tls_clients.clone(), ONLY_TLS_13).map(Some)

@@ -7,18 +7,16 @@ use crate::api::certificate::RenewedTls;
 use crate::api::errors::{self, Reason, refuse};
 use crate::api::health::why_not_ready;
 use crate::api::service::Service;
-use crate::api::serving::PROBES;
-use crate::api::{auth, delivery, web};
+use crate::api::{auth, delivery, hosts, web};
 use crate::config::Origin;
 use crate::diagnostics::metrics::text::in_older_format;
 use crate::pipeline::shared::Shared;
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, Method, StatusCode, Version, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use json::problem::Problem;
-use quorate_api::server::Host;
 use quorate_pbft::ReplicaStatus;
 use quorate_system::wall_ms;
 use std::time::{Duration, Instant};
@@ -28,10 +26,9 @@ use utoipa_axum::routes;
 /// If the core thread publishes no status for this long, it counts as stuck.
 const STUCK_LIMIT: Duration = Duration::from_secs(5);
 
-/// Combines the gRPC and HTTP routes. `local` is true if the listener accepts connections only from
-/// this machine. Pages from `origins` may use gRPC-web.
-pub(crate) fn routes(grpc: Router, service: Service, local: bool, origins: &[Origin]) -> Router {
-    let shared = service.shared.clone();
+/// Combines the gRPC and HTTP routes. Pages from `origins` may use gRPC-web.
+pub(crate) fn routes(grpc: Router, service: Service, origins: &[Origin]) -> Router {
+    let (shared, has_tls) = (service.shared.clone(), service.tls.is_some());
     let probes = OpenApiRouter::new()
         .routes(routes!(metrics))
         .routes(routes!(livez))
@@ -44,27 +41,11 @@ pub(crate) fn routes(grpc: Router, service: Service, local: bool, origins: &[Ori
         .merge(probes)
         .method_not_allowed_fallback(wrong_method)
         .route_layer(middleware::from_fn(delivery::deliver))
-        .route_layer(middleware::from_fn_with_state(shared, auth::check))
+        .route_layer(middleware::from_fn_with_state(shared.clone(), auth::check))
         .fallback(unknown_path);
     let router = web::for_origins(paths::tidied(router), origins);
-    if local { router.layer(middleware::from_fn(by_address)) } else { router }
-}
-
-/// Refuses requests whose `Host` header contains a DNS name other than `localhost`. This check
-/// prevents DNS rebinding, in which a web page reaches a local-only API through a name that
-/// resolves to 127.0.0.1. It leaves out gRPC over HTTP/2: a browser speaks HTTP/2 only with TLS,
-/// where the certificate must match the name. It also leaves out metrics and health probes, which
-/// hold no ledger data and are often reached through an alias or a proxy.
-async fn by_address(request: Request, next: Next) -> Response {
-    let host = request.headers().get(header::HOST).map(|host| host.to_str());
-    let is_exempt = (request.version() == Version::HTTP_2 && is_grpc(request.headers()))
-        || PROBES.contains(&request.uri().path().trim_end_matches('/'));
-    if is_exempt
-        || host.is_none_or(|host| host.is_ok_and(|host| host.is_empty() || Host::of(host) != Host::Name))
-    {
-        return next.run(request).await;
-    }
-    Problem::forbidden("use the IP address of this replica, or localhost").into_response()
+    // With TLS, a browser compares the name with the certificate.
+    if has_tls { router } else { router.layer(middleware::from_fn_with_state(shared, hosts::check)) }
 }
 
 /// Whether a request is gRPC. A gRPC request must be answered with a gRPC status, even when the

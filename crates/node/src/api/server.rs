@@ -26,9 +26,8 @@ pub(crate) fn start(
     api: &ApiSection,
     log: Option<AccessLog>,
 ) -> io::Result<JoinHandle<()>> {
-    let (local, ended) = (listener.local_addr()?.ip().is_loopback(), service.shared.ended());
-    let tls = service.tls.clone();
-    start_with(listener, routes(service, local, &api.origins), api, tls, log, Box::pin(ended))
+    let (tls, ended) = (service.tls.clone(), service.shared.ended());
+    start_with(listener, routes(service, &api.origins), api, tls, log, Box::pin(ended))
 }
 
 /// Spawns and returns a task that serves `app` until `ended` resolves. With a generic `ended`, each
@@ -58,7 +57,7 @@ pub(crate) fn start_with(
 /// How many bytes a request may contain in addition to the transaction.
 const REQUEST_OVERHEAD: usize = 64 * 1024;
 
-fn routes(service: Service, local: bool, origins: &[Origin]) -> axum::Router {
+fn routes(service: Service, origins: &[Origin]) -> axum::Router {
     // The largest requests are those that submit a transaction. So the size limit for requests is
     // derived from the size limit for transactions.
     let largest = service.shared.trust.genesis().parameters.max_transaction_bytes as usize;
@@ -76,5 +75,5 @@ fn routes(service: Service, local: bool, origins: &[Origin]) -> axum::Router {
         .add_service(reflection().build_v1().expect(READABLE))
         // Also serve the older `v1alpha` reflection protocol, because many tools support no other.
         .add_service(reflection().build_v1alpha().expect(READABLE));
-    http::routes(grpc.into_axum_router(), service, local, origins)
+    http::routes(grpc.into_axum_router(), service, origins)
 }

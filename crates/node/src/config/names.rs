@@ -11,6 +11,7 @@ const KEYS: [(&str, &[&str]); 7] = [
             "tls-cert",
             "tls-key",
             "tls-clients",
+            "plain",
             "client-rate",
             "access-log",
             "access-log-mib",

@@ -74,6 +74,8 @@ env:
 {{- define "quorate.node" -}}
 {{- $root := first . }}
 {{- $env := dict "QUORATE_CONFIG" "/config/quorate.toml" "QUORATE_DAMAGED_STORE_EXIT" "9" }}
+{{- /* A variable changes together with the image. The ConfigMap would also reach pods that still run an older one. */}}
+{{- if not $root.Values.tls }}{{ $_ := set $env "QUORATE_API__PLAIN" "true" }}{{ end }}
 {{- with $root.Values.storage.retainDays }}{{ $_ := set $env "QUORATE_STORAGE__RETAIN_DAYS" (toString .) }}{{ end -}}
 {{ include "quorate.container" (list $root (mergeOverwrite $env ($root.Values.env | default dict))) }}
 resources: {{ toJson $root.Values.resources }}

@@ -3,7 +3,7 @@
 
 use super::documents::{MEMBER_REQUEST, Requested};
 use super::request;
-use super::{addresses, bad_address, client, pair, propose, ready, store};
+use super::{AFTER_THE_EPOCH, addresses, bad_address, client, pair, propose, ready, store};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::current;
@@ -13,6 +13,7 @@ use crate::lookalikes::look;
 use crate::names::{check_new, word, words};
 use crate::options::NodeFile;
 use clap::Args;
+use quorate_api::server::Host;
 use quorate_client::governance::{Request, Seating, joiner};
 use quorate_client::{Client, Membership};
 use quorate_crypto::public_key_to_text;
@@ -31,8 +32,8 @@ pub(crate) struct NewNode {
     /// Address at which the other members reach the node
     #[arg(long, value_name = "HOST:PORT", required_unless_present = "instead")]
     peer: Option<String>,
-    /// URL of the node's client API; by default the address of --peer, with https:// if the node
-    /// uses TLS
+    /// URL of the node's client API; by default the address of --peer with https://, or with http:// if
+    /// the node has no TLS, and is on loopback or has api.plain
     #[arg(long, value_name = "URL", requires = "peer")]
     api: Option<String>,
     /// Name of the member; by default the name in the node's member.toml
@@ -50,7 +51,8 @@ pub(crate) struct Add {
     /// Existing member that the new node replaces
     #[arg(long, value_name = "NAME")]
     replace: Option<String>,
-    /// Number of faulty members to tolerate after the change; unchanged by default
+    /// Number of faulty members to tolerate after the change; by default as many as the members then
+    /// allow, and unchanged with --replace
     #[arg(long)]
     faults: Option<u16>,
     /// Statement that `member ready` printed on the new member's machine. By default, the command
@@ -67,8 +69,7 @@ impl NewNode {
     /// Describes the node, and signs the description with the node's keys.
     fn describe(&self, context: &Context, config: &FileConfig, keys: &Keys) -> Result<Joiner> {
         let peer = self.peer.clone().unwrap_or_default();
-        let scheme = if config.api.tls_cert.is_some() { "https" } else { "http" };
-        let api = self.api.clone().unwrap_or_else(|| format!("{scheme}://{peer}"));
+        let api = self.api.clone().unwrap_or_else(|| usual_api(&peer, config));
         let store = store(&config.node.dir)?;
         let name = self.name.clone().or_else(|| keys.name_in_file()).unwrap_or(store.node);
         check_fields(&name, &peer, &api)?;
@@ -90,6 +91,12 @@ impl NewNode {
         let (ledger, (vote, transport)) = (keys.trust().ledger(), keys.in_use());
         Ok(vote.signing(|vote| joiner(&ledger, (name, store.id), (vote, transport), (peer, api)))?)
     }
+}
+
+/// The URL of the client API of a node with `config`, if it has the address of `peer`.
+fn usual_api(peer: &str, config: &FileConfig) -> String {
+    let is_plain = config.api.tls_cert.is_none() && (config.api.plain || Host::of(peer) == Host::ThisMachine);
+    format!("{}://{peer}", if is_plain { "http" } else { "https" })
 }
 
 /// Warns if a node that listens on `listen` would get no packets that are sent to `peer`. Nothing else
@@ -169,7 +176,10 @@ pub(super) async fn add(context: &Context, add: Add) -> Result {
         pair::check_leaver(Seating::new(&client, &known.set), name)?;
     }
     check_place(&client, &known, &joiner, add.replace.as_deref())?;
-    let faults = add.faults.unwrap_or(known.set.faults);
+    let faults = add.faults.unwrap_or_else(|| match add.replace {
+        Some(_) => known.set.faults,
+        None => Seating::new(&client, known.newest()).faults_with_newcomer(),
+    });
     let change = Change { remove: add.replace, add: Some(joiner), faults };
     let ready = match (given, &config) {
         (None, Some(config)) => ready::of_local_node(context, config).await?.1,
@@ -187,6 +197,8 @@ fn explained(failure: Failure, (client, known): (&Client, &Membership), change: 
     if let Some(name) = change.remove.as_deref().filter(|_| failure.is_refusal(Refusal::NoSuchMember)) {
         let names = words(known.set.seats.iter().map(|seat| seat.member.name.as_str()));
         failure.what(format!("{} is no member", word(name))).fix(format!("give --replace one of: {names}"))
+    } else if failure.is_refusal(Refusal::BadQuorum) && known.next.is_some() {
+        failure.why(Refusal::ChangePending.to_string()).fix(AFTER_THE_EPOCH)
     } else if failure.is_refusal(Refusal::BadQuorum) {
         failure
             .what(format!("{members} members cannot tolerate f={faults} faulty"))
@@ -242,7 +254,21 @@ fn check_place(client: &Client, known: &Membership, joiner: &Joiner, replace: Op
 
 #[cfg(test)]
 mod tests {
-    use super::unreachable_at;
+    use super::{FileConfig, unreachable_at, usual_api};
+
+    #[test]
+    fn a_client_api_beyond_loopback_is_plain_only_on_request() {
+        let mut config = FileConfig::default();
+        let are_plain = |config: &FileConfig| {
+            ["127.0.0.5:1", "10.0.0.5:1", "eve.example:1"]
+                .map(|peer| usual_api(peer, config).starts_with("http:"))
+        };
+        assert_eq!(are_plain(&config), [true, false, false]);
+        config.api.plain = true;
+        assert_eq!(are_plain(&config), [true; 3]);
+        config.api.tls_cert = Some("tls.pem".into());
+        assert_eq!(are_plain(&config), [false; 3]);
+    }
 
     #[test]
     fn a_peer_address_at_which_the_node_does_not_listen_gets_a_warning() {

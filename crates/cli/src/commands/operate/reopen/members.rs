@@ -64,7 +64,7 @@ pub(super) fn by_default(ending: &Ending<'_>) -> Vec<GenesisMember> {
     let has_survived = |member: &GenesisMember| {
         ending.sources.iter().filter_map(|source| source.store()).any(|store| store.node == member.name)
     };
-    let is_pair = ending.choices.standby || ending.old.trust.genesis().standby();
+    let is_pair = ending.choices.standby || ending.old.trust.genesis().standby;
     if is_pair && matches!(&members[..], [first, second] if !has_survived(first) && has_survived(second)) {
         members.reverse();
     }

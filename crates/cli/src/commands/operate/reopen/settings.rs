@@ -53,6 +53,11 @@ fn listen(address: &str) -> Option<SocketAddr> {
     Some(SocketAddr::new(ip, port?))
 }
 
+/// Whether only this machine reaches `address`, which may be a URL.
+pub(super) fn is_local(address: &str) -> bool {
+    listen(address).is_some_and(|listen| listen.ip().is_loopback())
+}
+
 impl Settings<'_> {
     /// Writes the configuration into `dir`, unless it has one.
     pub(super) fn write(&self, dir: &Path) -> Result {
@@ -70,11 +75,16 @@ impl Settings<'_> {
                 section(&mut table, name).insert("listen".to_owned(), listen.to_string().into());
             }
         }
-        // A node that lacks its certificate does not start, which is better than one without TLS.
-        if self.member.api.starts_with("https://") && !self.model.is_some_and(|model| model.is_same) {
+        if !self.model.is_some_and(|model| model.is_same) {
             let api = section(&mut table, "api");
-            api.insert("tls-cert".to_owned(), "tls.pem".into());
-            api.insert("tls-key".to_owned(), "tls-key.pem".into());
+            api.remove("plain");
+            if self.member.api.starts_with("https://") {
+                // A node that lacks its certificate does not start, which is better than one without TLS.
+                api.insert("tls-cert".to_owned(), "tls.pem".into());
+                api.insert("tls-key".to_owned(), "tls-key.pem".into());
+            } else if !is_local(&self.member.api) {
+                api.insert("plain".to_owned(), true.into());
+            }
         }
         Ok(files::write(&dir.join(CONFIG), &table.to_string())?)
     }
@@ -124,6 +134,21 @@ mod tests {
     use crate::reopen::Place;
     use quorate_node::FileConfig;
     use quorate_types::PublicKey;
+
+    #[test]
+    fn a_node_is_plain_on_a_network_only_if_its_address_says_so() {
+        for (api, is_plain) in
+            [("http://ann:9", true), ("https://ann:9", false), ("http://127.0.0.1:9", false)]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let member = super::super::members::keyless("ann", "ann:9", api);
+            let settings =
+                Settings { member: &member, model: None, genesis: "genesis.toml", passphrase_file: None };
+            settings.write(folder.path()).unwrap();
+            let config = FileConfig::load(&folder.path().join(CONFIG), std::iter::empty()).unwrap();
+            assert_eq!(config.api.plain, is_plain, "{api}");
+        }
+    }
 
     #[test]
     fn a_new_node_is_as_well_protected_as_its_model() {
