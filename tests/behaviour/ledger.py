@@ -58,21 +58,20 @@ class Ledger:
 
 @contextlib.contextmanager
 def running(
-    home: Path, *options: str, settings: str = "", prepare: Callable[[Ledger], str] | None = None
+    home: Path, *options: str, settings: str = "", prepare: Callable[[Ledger], None] | None = None
 ) -> Iterator[Ledger]:
     """`options` go to `testnet new`, and `settings` to the configuration of each node.
 
-    `prepare` may change the files, and returns the name of an operator's key.
+    `prepare` may change the files.
     """
     Ledger(home).run("testnet", "new", "net", "--address", HOST, "--base-port", "0", *options)
     ledger = Ledger(home / "net")
     for config in ledger.folder.glob("node*/quorate.toml"):
         config.write_text(f"{config.read_text()}\n{settings}\n")
-    operator = prepare(ledger) if prepare else "operator"
+    if prepare:
+        prepare(ledger)
     try:
         ledger.run("testnet", "up", "--detach")
-        # On a busy machine, `testnet up` may leave the first rules in force, which have no contracts.
-        ledger.run("rules", "raise", "--key", str(ledger.key(operator)))
         yield ledger
     finally:
         ledger.run("testnet", "down")

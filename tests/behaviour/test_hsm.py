@@ -105,7 +105,7 @@ def test_a_member_rotates_from_a_file_to_the_token_and_within_it(agents, tmp_pat
             net.run("testnet", "start", "0")
 
 
-def test_an_operator_raises_the_rules_deploys_200_kb_and_approves(agents, tmp_path):
+def test_an_operator_deploys_200_kb_and_approves(agents, tmp_path):
     def found_with_ann(net):
         ann = net.run("key", "new", "--agent", agents["ann"], "--label", "ann", "--out", str(net.key("ann")))
         old, ledger_id = net.run("key", "show", str(net.key("operator"))), net.run("genesis", "hash", "genesis.toml")
@@ -114,7 +114,6 @@ def test_an_operator_raises_the_rules_deploys_200_kb_and_approves(agents, tmp_pa
             file.write_text(file.read_text().replace(old, ann))
         for file in net.folder.rglob("*.toml"):
             file.write_text(file.read_text().replace(ledger_id, net.run("genesis", "hash", "genesis.toml")))
-        return "ann"
 
     with running(tmp_path, prepare=found_with_ann) as net:
 

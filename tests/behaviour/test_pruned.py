@@ -20,7 +20,6 @@ def ledger(tmp_path_factory):
     def prepare(ledger):
         for config in ledger.folder.glob("node[012]/quorate.toml"):
             config.write_text(f"{config.read_text()}\n[storage]\nretain-blocks = 1\nblock-file-mib = 1\n")
-        return "operator"
 
     with running(tmp_path_factory.mktemp("ledger"), "--checkpoint-every", "16", prepare=prepare) as ledger:
         yield ledger

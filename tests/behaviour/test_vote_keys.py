@@ -56,7 +56,6 @@ def with_devices(home, *options, delay_s=0.0):
                 devices.append(stack.enter_context(closing(Device(Key.read(file), f"{sockets}/{at}", delay_s))))
                 file.unlink()
                 net.run("key", "new", "--agent", devices[at].path, "--out", str(file))
-            return "operator"
 
         yield stack.enter_context(running(home, *options, prepare=refer)), devices
 
@@ -204,7 +203,7 @@ def test_a_genesis_for_slow_signers_has_a_member_whose_vote_key_is_in_an_agent(m
         ledger.run("key", "new", "--role", "replica", "--agent", device.path, "--out", f"{tmp_path}/alice")
     assert "PRIVATE" not in (tmp_path / "alice/vote.pem").read_text()
     line = f"genesis new --name a --member {tmp_path}/alice/member.toml@127.0.0.1:1 --out {tmp_path}/genesis.toml"
-    ledger.run(*line.split(), "--allow-crash-only", "--slow-signers")
+    ledger.run(*line.split(), "--operator", ledger.new_key("founder"), "--allow-crash-only", "--slow-signers")
     assert re.search(r"checkpoint-every = 16\n(.*\n)*window = 32\n", (tmp_path / "genesis.toml").read_text())
 
 

@@ -16,7 +16,6 @@ GET = "docker compose run --rm client --timeout 2m kv get hello 2> /dev/null"
 BLOCKS = {
     "start": "cd deploy/compose",
     "write": "$ docker compose run --rm client kv put",
-    "raise": "rules raise",
     "on the host": "mkdir ~/ledger",
     "sql": "exec postgres psql -c",
     "recover": "docker volume rm",
@@ -93,7 +92,7 @@ def test_each_block_has_a_name():
 
 
 def test_the_ledger_outlasts_its_containers_and_serves_the_host(sh):
-    do(sh, "raise")
+    sh("docker compose run --rm client role allow shop write shop --key operator.pem")
     assert tools(sh, "ls client/state/quorate"), "the client keeps its sessions"
     sh("docker compose stop")
     assert [inspect(sh, name)["State"]["ExitCode"] for name in [*MEMBERS, "backup"]] == [0] * 5

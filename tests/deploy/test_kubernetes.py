@@ -114,8 +114,8 @@ def test_four_members(cluster):
     shell(block("helm install"))
     for number, (command, _) in enumerate(steps(block("kubectl port-forward"))):
         cluster.network.start(f"forward-{number}", *command.removesuffix("&\n").split())
-    until("the rules are raised", lambda: shell(block("quorate rules raise")))
-    shell(block("quorate rules raise") + "quorate --timeout 2m app add coord --key operator.pem")
+    until("the ledger commits", lambda: shell(block("export QUORATE_GENESIS")))
+    shell(block("export QUORATE_GENESIS") + "quorate --timeout 2m app add coord --key operator.pem")
     add_the_proxy(cluster)
     lose_a_volume(cluster)
     shell("helm uninstall trade")
@@ -200,7 +200,7 @@ def release(name, options=""):
 
 def test_one_member_in_each_release(cluster):
     """Each release is an organisation, which the others reach by its load balancer's Service."""
-    shell(block("quorate genesis new").replace("--https", "--private"))
+    shell(block("quorate genesis new").replace("--name trade", "--name trade --plain"))
     shell(r"sed -i -E 's/trade-([a-z]+)\./\1-\1-external./' genesis.toml")
     shell(block("kubectl create configmap"))
 
@@ -237,13 +237,13 @@ def join(cluster):
     shell("kubectl wait pod/eve-eve-0 --for condition=Ready --timeout 5m")
 
 
-def install(edit=str, values=""):
+def install(values=""):
     shell(block("quorate genesis new"))
     # Short epochs make a recovery quick.
     shell("sed -i 's/checkpoint-every = 128/checkpoint-every = 8/' genesis.toml")
     shell(block("kubectl create configmap"))
     Path("trade.yaml").write_text(four_members() + values)
-    shell(edit(block("helm install")))
+    shell(block("helm install"))
     quorate("kv put hello world")
 
 
@@ -256,10 +256,10 @@ def identities(kinds):
 
 
 def test_a_released_chart_is_upgraded_and_rolled_back(cluster, monkeypatch):
-    shell(f"git -C {ROOT} archive 242e14db deploy/helm | tar -x")
+    shell(f"git -C {ROOT} archive 5399887c deploy/helm | tar -x")
     with monkeypatch.context() as released:
         released.setenv("CHART", "deploy/helm/quorate")
-        install(lambda commands: commands.replace(",app.kubernetes.io/component=task", ""))
+        install()
     before = identities("pod,pvc")
     shell("helm upgrade trade $CHART --reuse-values")
     assert identities("pod,pvc") == before
@@ -303,7 +303,7 @@ def back_up():
     for number in range(10):
         quorate(f"kv put count {number}")
     shell(block("backup-now"))
-    assert "certified up to block 11" in shell(block("backup.shell=true"))
+    assert "certified up to block 12" in shell(block("backup.shell=true"))
     # A replay needs the temporary folder, however young the ledger is.
     quorate("verify /data --replay")
 

@@ -1,11 +1,13 @@
 """Runs every block of docs/operate/production.md under systemd, with a machine for each desk and each server."""
 
+import json
 import re
 
 import pytest
 
 from support.consortium import Consortium
 from support.organisations import Internet, Organisation, mail
+from support.pages import assert_shows
 from support.tools import MEMBERS, Failed, until
 
 pytestmark = pytest.mark.containers
@@ -21,6 +23,7 @@ def all_vote(one, number):
 
 def test_the_life_of_a_consortium(consortium):
     before = list(map(process, consortium.members))
+    begins_safe(consortium)
     eve = join(consortium)
     renew_a_certificate(consortium)
     replace_keys(consortium)
@@ -28,6 +31,16 @@ def test_the_life_of_a_consortium(consortium):
     replace_a_disk(consortium)
     leave(consortium, eve)
     assert not consortium.guide.rest
+
+
+def begins_safe(consortium):
+    bob = consortium.members[1]
+    assert json.loads(bob.desk("quorate -q -o json proposal list | cat"))["proposals"] == []
+    assert "warning" not in bob.desk("quorate status"), "no member knows newer rules"
+    with pytest.raises(Failed, match="Q0304"):
+        bob.desk("env -u QUORATE_KEY quorate kv list")
+    with pytest.raises(Failed, match="Q0417"):
+        bob.desk("quorate kv delete alice/hello")
 
 
 def join(consortium):
@@ -45,11 +58,13 @@ def join(consortium):
     consortium.copy.check(eve)
     take("--join").check(eve)
     mail(eve.server, "eve-request.toml", alice.desk)
-    for command in ["member add", "client add", "operator add"]:
+    consortium.decide(take("member add").check(alice), alice, bob, carol)
+    assert_shows(consortium.show.shown, consortium.show.outputs["carol"])
+    for command in ["role allow", "client add", "operator add"]:
         consortium.decide(take(command).check(alice), alice, bob, carol)
     until("eve sees all vote", lambda: consortium.status.run(eve))
     take("quorate status").check(*members, eve)
-    assert "committed" in eve.desk("quorate kv put eve joined")
+    assert "committed" in eve.desk("quorate kv put eve/joined yes")
     return eve
 
 
@@ -87,7 +102,7 @@ def replace_a_disk(consortium):
     take = consortium.guide.next
     alice, _, carol, _ = consortium.members
     take("backup create").check(carol)
-    alice.desk("quorate kv put after backup")
+    alice.desk("quorate kv put alice/after backup")
     # A new file system belongs to root.
     carol.server("""
         systemctl stop quorate@$ORG && find $NODE/data -mindepth 1 -delete
@@ -95,7 +110,7 @@ def replace_a_disk(consortium):
     take("scp client.pem").check(carol)
     take("backup restore").check(carol)
     all_vote(alice, 5)
-    assert carol.desk("quorate -q --endpoints https://$HOST:7238 kv get after").strip() == "backup"
+    assert carol.desk("quorate -q --endpoints https://$HOST:7238 kv get alice/after").strip() == "backup"
 
 
 def leave(consortium, eve):
@@ -106,17 +121,17 @@ def leave(consortium, eve):
     until("dave's node has ended for good", lambda: "ActiveState=failed" in process(dave))
     assert "Q0302" in dave.server("journalctl -u quorate@$ORG -p warning")
     with pytest.raises(Failed, match="Q0402"):
-        dave.desk("quorate kv get hello")
+        dave.desk("quorate kv get alice/hello")
 
     take("rm cards/dave.toml").check(alice, bob, carol, eve)
     # Only a start shows that a node can read all files that root has written.
     for one in (alice, bob, carol, eve):
         one.server("systemctl restart quorate@$ORG")
         all_vote(one, 4)
-        assert one.desk("quorate -q kv get hello").strip() == "world"
+        assert one.desk("quorate -q kv get alice/hello").strip() == "world"
     # Now no block commits without the new member, the new keys and the new disk.
     alice.server("systemctl stop quorate@$ORG")
-    assert "committed" in eve.desk("quorate --timeout 2m kv put dave left")
+    assert "committed" in eve.desk("quorate --timeout 2m kv put eve/dave left")
 
 
 def test_one_organisation(network):
@@ -124,7 +139,7 @@ def test_one_organisation(network):
     ledger = Consortium(internet)
     servers = [internet.server(name) for name in MEMBERS]
     acme = Organisation("acme", servers[0], internet.desk("acme", *servers))
-    keys, rules = ledger.guide.alone
+    [keys] = ledger.guide.alone
     keys.check(acme)
     for server in servers:
         member = Organisation(server.name, server, acme.desk)
@@ -132,6 +147,5 @@ def test_one_organisation(network):
             step.check(member)
     acme.desk(f"rm -r {' '.join(MEMBERS)}")
     ledger.await_links(acme)
-    rules.check(acme)
     assert "warning: the ledger follows version" not in ledger.status.run(acme)
     assert "committed" in ledger.write.run(acme)

@@ -13,7 +13,7 @@ from support.tools import DEPLOY, Failed, block, until
 
 pytestmark = pytest.mark.containers
 
-PUT = '{"operations": [{"op": "put", "key": "a", "value": "b"}]}'
+PUT = '{"operations": [{"op": "put", "key": "alice/a", "value": "b"}]}'
 # The disk appears once /run/plugged exists, and the boot goes on without it.
 LATE_DISK = """
 systemctl stop quorate@$ORG
@@ -68,7 +68,7 @@ def test_the_proxy_serves_http_and_etcd(consortium):
     until("the proxy is healthy", lambda: web("curl -sSf http://127.0.0.1:7300/health"))
     signed = post("sign", PUT)
     assert json.loads(until("it submits", lambda: post("submit", signed)))["outcome"] == "committed"
-    assert bob.desk("quorate -q kv get a").strip() == "b"
+    assert bob.desk("quorate -q kv get alice/a").strip() == "b"
 
     metrics = web("curl -sSf http://127.0.0.1:7300/metrics")
     served = set(re.findall(r"^quorate_\w+", metrics, re.MULTILINE))
@@ -81,7 +81,8 @@ def test_the_proxy_serves_http_and_etcd(consortium):
         "ExecMainStatus=0",
     ]
 
-    consortium.decide(alice.desk("quorate app add coord --key operator.pem"), alice, bob, carol)
+    for change in ["app add coord", "role allow alice write '*' --app coord"]:
+        consortium.decide(alice.desk(f"quorate {change} --key operator.pem"), alice, bob, carol)
     shop = application(consortium, "shop", f"{shutil.which('etcdctl')}:/usr/local/bin/etcdctl")
     follow(shop, block("--now quorate-proxy@shop", "deploy"))
     until("the proxy takes a write", lambda: shop("etcdctl put greeting hello"))
@@ -94,7 +95,7 @@ def test_the_sql_copy_follows_in_sqlite_and_in_postgresql(consortium):
     shop = application(consortium, "shop")
     follow(shop, block("--now quorate-sql@shop", "deploy"))
     until("the follower is ready", lambda: shop("curl -sSf http://127.0.0.1:9238/readyz"))
-    bob.desk("quorate kv put hello in-sqlite")
+    bob.desk("quorate kv put bob/hello in-sqlite")
     # `sql query` would update the copy by itself.
     until("it has copied the write", lambda: shop("grep -l in-sqlite /var/lib/quorate-sql/shop/copy.sqlite*"))
     with pytest.raises(Failed, match="Permission denied"):
@@ -107,7 +108,7 @@ def test_the_sql_copy_follows_in_sqlite_and_in_postgresql(consortium):
     shop("install -o quorate-sql ca.pem /var/lib/quorate-sql/shop && ip address add 10.0.0.5 dev lo")
     add_settings(shop, "quorate-sql", "QUORATE_DB=")
     until("the follower is ready again", lambda: shop("curl -sSf http://10.0.0.5:9238/readyz"))
-    bob.desk("quorate kv put hello in-postgres")
+    bob.desk("quorate kv put bob/hello in-postgres")
     until("it has copied the write", lambda: "in-postgres" in db(f"{PSQL} 'select value from state'"))
 
 

@@ -27,9 +27,9 @@ def found(site: Site, clients: Clients, guests: int) -> Operator:
     ledger = Ledger("ledger0", [site.new_node("ledger0") for _ in range(shape.members)])
     site.ledgers.append(ledger)
     program.run(
-        *["genesis", "new", "--name", "life", "--out", ledger.genesis, "--allow-crash-only"],
+        *["genesis", "new", "--name", "life", "--out", ledger.genesis, "--allow-crash-only", "--plain"],
         *["--standby"] * shape.standby,
-        *["--private"] * shape.private,
+        *["--registry=closed"] * (not shape.private),
         *(f"--member={node.dir}/member.toml@{node.address}" for node in ledger.members),
         *(f"--client={name}={key}" for name, key in (new_keys("client", ["client"]) | visitors).items()),
         *(f"--operator={name}={key}" for name, key in operators.items()),
@@ -38,6 +38,8 @@ def found(site: Site, clients: Clients, guests: int) -> Operator:
     text = genesis.read_text(encoding="utf-8")
     for name, value in PARAMETERS.items():
         text = re.sub(rf"(?m)^{name} = .*", f"{name} = {value}", text)
+    if shape.raised:
+        text = re.sub(r"(?m)^(rules|changes) = .*\n", "", text).replace("format = 3", f"format = {1 + shape.standby}")
     genesis.write_text(text, encoding="utf-8")
     for node in ledger.members:
         site.configure(node)
@@ -51,7 +53,7 @@ def found(site: Site, clients: Clients, guests: int) -> Operator:
     (program.folder / "counter.wasm").write_bytes(wasmtime.wat2wasm(COUNTER.read_text(encoding="utf-8")))
     seconds = int(program.patience)
     raising = "rules raise" if shape.approvals == 1 else "rules propose"
-    for command in (raising, "app add coord", "contract deploy counter --wasm counter.wasm"):
+    for command in (*[raising] * shape.raised, "app add coord", "contract deploy counter --wasm counter.wasm"):
         done = site.ask(*command.split(), key="operator0", seconds=seconds).accepted()
         if shape.approvals == 2:
             site.ask("proposal", "approve", done["proposal"], key="operator1", seconds=seconds).accepted()

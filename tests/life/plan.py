@@ -64,10 +64,13 @@ class Shape:
     prunes: bool
     private: bool
     approvals: int
+    # Whether the genesis has an older format, so that the ledger must be raised first.
+    raised: bool = False
 
     def __str__(self) -> str:
         size = "a pair" if self.members == 2 else f"{self.members} members"
         traits = {"pruned": self.prunes, "private": self.private, "two operators": self.approvals == 2}
+        traits["raised"] = self.raised
         return ", ".join([size, *(name for name, has in traits.items() if has)])
 
 
@@ -95,7 +98,7 @@ def draw(seed: int, length: int) -> tuple[Shape, list[Step]]:
     dice = random.Random(seed)
     size = dice.choices(range(2, MOST_MEMBERS + 1), [7, 4, 4, 1, 1, 1])[0]
     standby, prunes, private, two = (dice.random() < 0.5 for _ in range(4))
-    shape = Shape(size, size == 2 or (size == 3 and standby), prunes, private, 1 + two)
+    shape = Shape(size, size == 2 or (size == 3 and standby), prunes, private, 1 + two, seed % 3 == 0)
     # Each life favours a few kinds, so that these meet more often than even odds would let them.
     weights = {kind: weight * dice.choices([1, 5], [3, 1])[0] for kind, weight in WEIGHTS.items()}
     steps: list[Step] = []

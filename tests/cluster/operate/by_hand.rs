@@ -43,6 +43,7 @@ pub(crate) fn set_up(place: &Place, options: &[&str], api: impl Fn(&str) -> Stri
     std::fs::set_permissions(&words, std::fs::Permissions::from_mode(0o600)).unwrap();
     let with_secret = |arguments: &[&str]| place.succeed(&[arguments, &SECRET].concat());
     let client = with_secret(&["key", "new", "--out", "client.pem"]);
+    let operator = with_secret(&["key", "new", "--role", "operator", "--out", "operator.pem"]);
     let addresses: Vec<String> = (1..=4u8)
         .map(|host| {
             let address = place.host(host);
@@ -50,6 +51,7 @@ pub(crate) fn set_up(place: &Place, options: &[&str], api: impl Fn(&str) -> Stri
         })
         .collect();
     let mut genesis = vec!["genesis", "new", "--name", "trade", "--client", client.trim()];
+    genesis.extend(["--operator", operator.trim()]);
     genesis.extend(options);
     let mut members = Vec::new();
     for (name, address) in NAMES.iter().zip(&addresses) {
@@ -80,7 +82,7 @@ pub(crate) fn set_up(place: &Place, options: &[&str], api: impl Fn(&str) -> Stri
 #[test]
 fn four_operators_set_up_a_ledger() {
     let place = Place::new();
-    let (mut nodes, addresses) = set_up(&place, &[], |_| String::new());
+    let (mut nodes, addresses) = set_up(&place, &["--plain"], |_| String::new());
     let endpoints = addresses.join(",");
     let on_ledger = ["--genesis", "genesis.toml", "-e", &endpoints];
     let signing = [&on_ledger[..], &["-k", "client.pem"]].concat();

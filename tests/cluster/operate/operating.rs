@@ -1,7 +1,6 @@
 //! Runs the commands in the operator documentation exactly as written, on simulated machines.
 
 use crate::operate::organisations::{self, PAGE as SET_UP, Page, machine, proposal, send};
-use quorate_types::rules::NEWEST;
 use std::path::Path;
 use std::sync::Mutex;
 use support::harness::{Place, copy};
@@ -104,12 +103,14 @@ fn make_files(desk: &Machine, blocks: &Blocks) {
     let block = blocks.take(SET_UP, "# acme, at its desk\nfor name");
     desk.run(&format!(
         "number=0\n{}",
-        block.replace("$name.example.com", "10.0.0.$((number += 1))").replace(" --private", "")
+        block
+            .replace("$name.example.com", "10.0.0.$((number += 1))")
+            .replace("cards/*\nquorate setup", "--registry closed cards/*\nquorate setup")
     ));
     with_short_epochs(&desk.home.join("genesis.toml"));
 }
 
-/// Moves each member's directory from Alice's home directory to its own, starts the nodes, and raises the rules.
+/// Moves each member's directory from Alice's home directory to its own, and starts the nodes.
 fn start(machines: &[Machine; 4], blocks: &Blocks, prepare: impl Fn(&Machine, &str)) {
     let alice = &machines[0];
     for (machine, name) in machines.iter().zip(NAMES) {
@@ -120,9 +121,6 @@ fn start(machines: &[Machine; 4], blocks: &Blocks, prepare: impl Fn(&Machine, &s
             .run(&format!("export ORG={name} NODE={name}; quorate node init --dir {name}; systemctl start"));
     }
     alice.until(blocks.take(SET_UP, "# Each organisation, at its desk\nexport QUORATE_GENESIS"));
-    // A raise needs every member, and so fails while one of them starts.
-    let raised = alice.until(blocks.take(SET_UP, "# acme, at its desk\nquorate rules raise"));
-    assert!(raised.contains(&format!("follows version {NEWEST}")));
     alice.run("quorate kv put hello world");
 }
 
@@ -134,7 +132,7 @@ fn one_organisation(blocks: &Blocks) {
     let network = Network::new(&place);
     let [alice, bob, carol, dave] = set_up(&network, blocks, |_, _| ());
     alice.run(blocks.take(UPGRADING, "quorate rules show"));
-    assert!(SET_UP.contains(blocks.take(UPGRADING, "quorate rules raise")), "set_up has run this command");
+    alice.until(blocks.take(UPGRADING, "quorate rules raise"));
     alice.until(blocks.take(MONITORING, "quorate health"));
     assert_eq!(alice.until(&by_address(blocks.take(MONITORING, "curl --fail"))).lines().last(), Some("ok"));
 
@@ -179,7 +177,6 @@ fn one_organisation(blocks: &Blocks) {
     alice.until(ALL_VOTE);
     bob.stop_node();
     copy(&bob.home.join("bob"), &alice.home.join("bob"));
-    bob.run(blocks.take(UPGRADING, "quorate node downgrade"));
     bob.run("quorate node run --dir bob &");
     alice.run(blocks.take(BACKUP, "quorate verify $NODE"));
 
@@ -237,11 +234,7 @@ fn consortium(blocks: &Blocks) {
     let newcomer = organisations::found(&Page::new(), &machines, keys_of);
     dave.run("env -u QUORATE_PASSPHRASE_FILE quorate node status --dir $NODE");
 
-    // Three operators, each on their own machine, raise the rules.
-    alice.run("quorate rules propose --key operator.pem");
-    bob.run("quorate rules propose --key operator.pem");
-    carol.until("quorate rules raise --key operator.pem");
-    alice.run("quorate kv put hello world");
+    alice.run("quorate kv put alice/hello world");
     alice.until(&format!("{} | grep world", blocks.take(ACCESS, "curl --cacert").trim()));
 
     // Dave gets new keys, once two more operators have approved.
@@ -291,7 +284,7 @@ fn tls_later(blocks: &Blocks) {
     make_files(alice, blocks);
     alice.run("sed -i s/https:/http:/ genesis.toml");
     start(&machines, blocks, |machine, name| {
-        drop(machine.run(&format!("sed -i.tls /pem/d {name}/quorate.toml")))
+        drop(machine.run(&format!("sed -i.tls -e /pem/d -e '/^.api/a plain = true' {name}/quorate.toml")))
     });
 
     for (number, (machine, name)) in machines.iter().zip(NAMES).enumerate() {

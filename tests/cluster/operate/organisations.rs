@@ -211,6 +211,28 @@ fn vote_key(printed: &str) -> &str {
     printed.split_whitespace().find(|word| word.starts_with("qpk1")).unwrap()
 }
 
+/// Checks the ledger that the founding steps leave, after alice's first write.
+fn is_safe(alice: &Machine, bob: &Machine) {
+    let (founding, _) = PAGE.split_once("\n## Decide on a proposal").unwrap();
+    assert!(!founding.contains("--key operator.pem"), "no operator has signed anything");
+    bob.run("quorate -o json proposal list | tr -d ' \\n' | grep -F '\"proposals\":[]'");
+    bob.run(&format!("quorate rules show | grep 'follows version {NEWEST}'"));
+    bob.run("quorate kv get alice/hello | grep world; quorate key new --out stranger.pem");
+    for (command, refusal) in [
+        ("quorate kv get alice/hello --key stranger.pem", "error[Q0"),
+        ("env -u QUORATE_KEY quorate kv list", "Q0304"),
+        ("curl -sSf --cacert trust.pem https://$HOST:7238/v1/kv/alice/hello", "401"),
+        ("curl -sSf http://$HOST:7238/v1/status", "curl: ("),
+        ("quorate kv put alice/hello mine", "Q0417"),
+        ("quorate kv delete alice/hello", "Q0417"),
+        ("quorate topic append alice/orders mine", "Q0417"),
+    ] {
+        let (succeeded, said) = bob.tries(command);
+        assert!(!succeeded && said.contains(refusal), "{command}: {said}");
+    }
+    alice.run("quorate kv get alice/hello | grep world");
+}
+
 #[test]
 fn organisations_found_and_change_a_ledger_without_sharing_a_key() {
     if lacks_machines() {
@@ -222,15 +244,11 @@ fn organisations_found_and_change_a_ledger_without_sharing_a_key() {
     let ([alice, bob, carol, dave], page) = (&machines, Page::new());
     let newcomer = found(&page, &machines, |_| keys());
 
-    let proposed = page.run(alice);
+    page.run(alice);
+    is_safe(alice, bob);
     let operators = "Two more operators";
     let decide =
         Decide { read: page.next(operators), approve: page.next(operators), wait: page.next("The proposer") };
-    compared(decide.read, decide.on((alice, &proposed), [bob, carol]));
-    dave.run(&format!("quorate rules show | grep 'follows version {NEWEST}'"));
-    page.run(alice);
-    let stranger = "quorate key new --out stranger.pem; quorate kv get hello --key stranger.pem";
-    assert!(!dave.tries(stranger).0, "the ledger is private");
 
     // Eve joins.
     let eve = &machine(&network, 4);
@@ -247,18 +265,19 @@ fn organisations_found_and_change_a_ledger_without_sharing_a_key() {
     let requested = page.run(eve);
     eve.run("mv server/eve-request.toml .");
     send(eve, alice, &["eve-request.toml"]);
-    let read = decide.on((alice, &page.run(alice)), [dave, bob]);
+    let read = decide.on((alice, &page.run(alice)), [bob, carol]);
+    let read = compared(decide.read, read);
     assert!(
         [vote_key(&requested), "eve.example.com:7238", "alice", "dave"]
             .iter()
             .all(|part| read.contains(part)),
         "{read}"
     );
-    for _client_and_operator in 0..2 {
-        decide.on((alice, &page.run(alice)), [bob, carol]);
+    for _role_client_and_operator in 0..3 {
+        decide.on((alice, &page.run(alice)), [dave, bob]);
     }
     all_see(all.into_iter(), page.next(DESKS_AND_EVES), 5);
-    eve.run("quorate kv put eve here");
+    eve.run("quorate kv put eve/here yes");
 
     // Bob renews his certificate, at first with a file that is cut short.
     let serial = "curl -sv --cacert trust.pem https://$HOST:7238/livez 2>&1 | grep 'expire date'";
@@ -277,13 +296,13 @@ fn organisations_found_and_change_a_ledger_without_sharing_a_key() {
 
     // Carol's disk fails after her last backup, and she mounts a new one.
     page.run(carol);
-    alice.run("quorate kv put after backup");
+    alice.run("quorate kv put alice/after backup");
     carol.stop_node();
     carol.run("cd $NODE; rm -r data/*; mount -t tmpfs disk data; mkdir -m 700 data/lost+found");
     page.run(carol);
     page.run(carol);
     carol.until(ALL_VOTE);
-    carol.run("quorate -e https://$HOST:7238 kv get after --consistency local | grep backup");
+    carol.run("quorate -e https://$HOST:7238 kv get alice/after --consistency local | grep backup");
 
     // Dave leaves.
     for _seat_client_and_operator in 0..3 {
@@ -301,5 +320,5 @@ fn organisations_found_and_change_a_ledger_without_sharing_a_key() {
 
     // Without alice, a commit needs the new member, the new keys and the new disk.
     alice.stop_node();
-    eve.run("quorate --timeout 60s kv put last word");
+    eve.run("quorate --timeout 60s kv put eve/last word");
 }

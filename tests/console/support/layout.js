@@ -53,7 +53,7 @@ async function fill(net) {
   };
 }
 
-/** Looks at the ledger before `testnet up` has made its first block. The nodes run alone, as on a real ledger. */
+/** Looks at a ledger of an older format, which begins without a block. The nodes run alone, as on a real ledger. */
 async function lookAtNoBlocks(browser, net, members) {
   const start = (index) =>
     spawn(PROGRAM, ["node", "run", "--dir", `node${index}`], { cwd: net.directory, stdio: "ignore" });
@@ -81,9 +81,10 @@ async function lookAtNoBlocks(browser, net, members) {
 
 /** Fails the test `t` if anything overflows or overlaps on a ledger with this many members. */
 export async function checkLayout(t, browser, members) {
-  const found = [];
-  const prepare = async (net) => found.push(...(await lookAtNoBlocks(browser, net, members)));
-  const net = await Testnet.start({ options: ["--open", "-n", String(members)], prepare });
+  const options = ["--open", "-n", String(members)];
+  const empty = await Testnet.create({ options: [...options, "--first-rules"] });
+  const found = await lookAtNoBlocks(browser, empty, members).finally(() => empty.stop());
+  const net = await Testnet.start({ options });
   const [served, context] = await Promise.all([serve(net, "console"), profile(browser)]);
   t.after(() =>
     context
@@ -91,9 +92,6 @@ export async function checkLayout(t, browser, members) {
       .then(served.stop)
       .then(() => net.stop()),
   );
-  // `testnet up` gives up raising the rules if one of many replicas on a busy machine answers late.
-  const raise = () => net.run("rules", "raise", "--key", "keys/operator.pem");
-  await raise().catch(raise).catch(raise);
   const pages = await fill(net);
   const page = await openTab(context, served.url);
   const lookAt = async (scene, pages) => found.push(...(await visit(page, `${members}-${scene}`, pages)));

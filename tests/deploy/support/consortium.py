@@ -3,7 +3,6 @@
 import re
 
 from .organisations import Guide, Internet, Organisation, mail
-from .pages import assert_shows
 from .tools import MEMBERS, until
 
 
@@ -14,14 +13,13 @@ class Consortium:
         self.variables, self.keys = take("export ORG"), take("setup keys")
         self.genesis, self.check = take("genesis new"), take("genesis check")
         self.user, self.copy, self.start = take("useradd"), take("scp"), take("node init")
-        self.status, self.rules = take("quorate status"), take("rules propose")
+        self.status, self.write = take("quorate status"), take("kv put")
         self.show, self.approve, self.wait = take("proposal show"), take("proposal approve"), take("--wait")
-        self.write = take("kv put")
         self.members: list[Organisation] = []
 
     def found(self) -> None:
-        """Steps 1 to 5."""
-        self.members = alice, bob, carol, _ = [self.prepare(name) for name in MEMBERS]
+        """Steps 1 to 4."""
+        self.members = alice, *_ = [self.prepare(name) for name in MEMBERS]
         self.exchange_cards(*self.members)
         self.genesis.check(alice)
         mail(alice.desk, "genesis.toml", *(one.desk for one in self.members))
@@ -32,9 +30,6 @@ class Consortium:
         for step in (self.user, self.copy, self.start):
             step.check(*self.members)
         self.await_links(*self.members)
-
-        self.decide(self.rules.check(alice), alice, bob, carol)
-        assert_shows(self.show.shown, self.show.outputs["carol"])
         assert "committed" in self.write.check(alice)
 
     def prepare(self, name: str) -> Organisation:
@@ -45,7 +40,8 @@ class Consortium:
         return organisation
 
     def await_links(self, *people: Organisation) -> None:
-        until("all four have all links", lambda: self.status.run(*people).count("3/3") == 4)
+        settled = re.compile(r"\s1\s+0\s+3/3")
+        until("all four have block 1 and all links", lambda: len(settled.findall(self.status.run(*people))) == 4)
         self.status.check(*people)
 
     def exchange_cards(self, *people: Organisation) -> None:

@@ -197,8 +197,9 @@ test("a refusal says what has ended the key's right", async () => {
   await assert.rejects(ledger.put("key", "x"), { code: "Q0402", message: /is frozen/ });
 });
 
-test("before its first block, the state of a ledger is its genesis", async (t) => {
-  await net.run("testnet", "new", "new", "--address", HOST, "--base-port", "0", "-n", "1", "--allow-crash-only");
+test("before its first block, the state of a ledger of an older format is its genesis", async (t) => {
+  const options = ["-n", "1", "--allow-crash-only", "--first-rules"];
+  await net.run("testnet", "new", "new", "--address", HOST, "--base-port", "0", ...options);
   const node = spawn(PROGRAM, ["node", "run", "--config", net.path("new/node0/quorate.toml")], { stdio: "ignore" });
   const ended = once(node, "exit");
   t.after(() => (node.kill(), ended));

@@ -201,8 +201,8 @@ def test_one_liar_can_neither_hide_nor_invent_an_expiry(net: Net) -> None:
 
 
 def test_a_watch_can_begin_before_the_first_block(tmp_path: Path) -> None:
-    net = new_net(tmp_path, "-n", "1", "--allow-crash-only")
-    # `testnet up` would commit a transaction.
+    net = new_net(tmp_path, "-n", "1", "--allow-crash-only", "--first-rules")
+    # Only a ledger of an older format runs without a block, and `testnet up` would commit a transaction.
     node = subprocess.Popen([net.program, "node", "run", "--dir", net.directory / "node0"], stderr=subprocess.DEVNULL)
     try:
         end = time.monotonic() + 60
