@@ -1,7 +1,7 @@
 //! [`DevLedger`]: a ledger for tests, with four replicas in the test's process.
 
 use crate::failure::Failure;
-use crate::governance::setup::raise_to_newest;
+use crate::governance::setup::raise_application;
 use quorate_client::{Client, ClientError};
 use quorate_ledger::Application;
 use quorate_node::{FileConfig, NodeError, RunningNode};
@@ -125,8 +125,8 @@ impl DevLedger {
             operators: 1,
             checkpoint_every: 128,
         };
-        let testnet =
-            create(directory.path(), &plan).map_err(|error| files(Failure::from(error).sentence()))?;
+        let testnet = create(directory.path(), &plan, |genesis| genesis)
+            .map_err(|error| files(Failure::from(error).sentence()))?;
         let configs: Vec<FileConfig> = (0..testnet.node.len())
             .map(|index| {
                 let path = Testnet::node_dir(directory.path(), index).join("quorate.toml");
@@ -229,7 +229,8 @@ fn run(
         let ready = async {
             let ready = async {
                 let client = quorate_testnet::ready(directory, READY_LIMIT).await?;
-                raise_to_newest(directory, &client, READY_LIMIT).await
+                quorate_testnet::all_vote(directory, &client, READY_LIMIT).await?;
+                raise_application(directory, &client, READY_LIMIT).await
             };
             let _ = results.send(ready.await.map_err(|failure| DevError::NotReady(failure.sentence())));
         };

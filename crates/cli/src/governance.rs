@@ -12,7 +12,7 @@
 //!   that overrule such checks.
 //! - `wait` waits until a change is in force.
 //! - `raising` collects the signatures that raise the rules.
-//! - `setup` gives a testnet the newest rules and `coord`.
+//! - `setup` waits for a testnet, and gives its application the newest rules.
 
 pub(crate) mod addresses;
 pub(crate) mod contracts;
@@ -70,42 +70,18 @@ pub(crate) async fn submit_call(
     submitted: impl Future<Output = Result<Outcome, impl Into<Failure>>>,
 ) -> Result<ProvenOutcome> {
     let outcome = with_progress(context, submitted).await?;
-    if let Outcome::Failed(done) = &outcome
+    if let Outcome::Failed(done) | Outcome::Committed(done) = &outcome
         && let Some(refusal) = done.refusal()
     {
-        let failure = Failure::new(ErrorCode::ChangeRefused)
-            .why(refusal.to_string())
-            .refusal(refusal.code())
-            .txid(done.verified.id);
-        return Err(advice(refusal).iter().copied().fold(failure, Failure::fix));
-    }
-    if let Outcome::Failed(done) = &outcome
-        && let Some(refusal) = done.role_refusal()
-    {
-        let failure = Failure::new(ErrorCode::ChangeRefused)
-            .why(refusal.to_string())
-            .refusal(refusal.code())
-            .txid(done.verified.id);
-        return Err(failure.fix(role_advice(refusal)));
-    }
-    if let Outcome::Failed(done) | Outcome::Committed(done) = &outcome
-        && let Some(refusal) = done.contract_refusal()
-    {
-        return Err(contracts::refused(refusal).txid(done.verified.id));
+        return Err(refused(refusal).txid(done.verified.id));
     }
     committed(outcome)
 }
 
-fn role_advice(refusal: RoleRefusal) -> &'static str {
-    match refusal {
-        RoleRefusal::NotBuiltIn | RoleRefusal::ApplicationExists | RoleRefusal::NoSuchApplication => {
-            "list the applications: quorate app list"
-        }
-        RoleRefusal::TooManyRoles | RoleRefusal::RoleNotHeld => {
-            "see the client's roles: quorate client show CLIENT"
-        }
-        _ => "see the roles and their grants: quorate role list",
-    }
+/// The failure for a change that the ledger refuses, or would refuse.
+pub(crate) fn refused(refusal: Refusal) -> Failure {
+    let failure = Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).refusal(refusal.code());
+    advice(refusal).iter().copied().fold(failure, Failure::fix)
 }
 
 /// What to do about `refusal`, where the general advice to look at the lists would not help.
@@ -117,8 +93,16 @@ fn advice(refusal: Refusal) -> &'static [&'static str] {
         ],
         Refusal::TooFewOperators => &[
             "first add an operator: quorate operator add NAME KEY",
-            "or let fewer of them approve: quorate operator approvals NUMBER",
+            "or name a number that the operators can reach; to operator add and remove, add: --approvals NUMBER",
         ],
+        Refusal::Role(
+            RoleRefusal::NotBuiltIn | RoleRefusal::ApplicationExists | RoleRefusal::NoSuchApplication,
+        ) => &["list the applications: quorate app list"],
+        Refusal::Role(RoleRefusal::TooManyRoles | RoleRefusal::RoleNotHeld) => {
+            &["see the client's roles: quorate client show CLIENT"]
+        }
+        Refusal::Role(_) => &["see the roles and their grants: quorate role list"],
+        Refusal::Contract(refusal) => contracts::advice(refusal),
         _ => &[],
     }
 }

@@ -95,11 +95,11 @@ pub(crate) struct Registry {
     /// Let every key write, not only registered ones
     #[arg(long)]
     open: bool,
-    /// Let only registered keys read
+    /// Let only registered keys read and write. This is the default of `genesis new`
     #[arg(long, conflicts_with = "open")]
     private: bool,
     /// Who may read and write: `open` and `private` are the same as the options of these names. With
-    /// `closed`, the default, only registered keys may write
+    /// `closed`, the default of a testnet, everybody reads and only registered keys write
     #[arg(long = "registry", value_name = "MODE", value_parser = registry(), conflicts_with_all = ["open", "private"])]
     mode: Option<RegistryMode>,
 }
@@ -112,12 +112,13 @@ fn registry() -> impl TypedValueParser<Value = RegistryMode> {
     })
 }
 
-impl From<Registry> for RegistryMode {
-    fn from(chosen: Registry) -> Self {
-        match chosen {
-            Registry { open: true, .. } => Self::Open,
-            Registry { private: true, .. } => Self::Private,
-            Registry { mode, .. } => mode.unwrap_or(Self::Closed),
+impl Registry {
+    /// The mode that the user has chosen, or else `default`.
+    pub(crate) fn or(self, default: RegistryMode) -> RegistryMode {
+        match self {
+            Self { open: true, .. } => RegistryMode::Open,
+            Self { private: true, .. } => RegistryMode::Private,
+            Self { mode, .. } => mode.unwrap_or(default),
         }
     }
 }

@@ -60,9 +60,9 @@ fn an_application_is_raised_through_many_versions() {
     net.text("rules raise --application veteran --key keys/operator2.pem");
     assert_eq!(versions(&net), json!([1, 3]));
 
-    // A testnet raises its rules by itself, however many steps that takes. It does so only if all
-    // replicas have started in time.
-    let newest = json!([quorate_types::rules::NEWEST, NEWEST]);
+    // A testnet raises its application's rules by itself, however many steps that takes. It does so only
+    // if all replicas have started in time. It leaves the ledger's own rules alone.
+    let newest = json!([1, NEWEST]);
     let reached = (0..3).find_map(|_| {
         net.text("testnet down");
         net.text("testnet up --detach");

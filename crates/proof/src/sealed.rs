@@ -183,7 +183,12 @@ pub struct Publication {
 impl Publication {
     /// What both keys of `kv` begin with.
     pub fn prefix(&self) -> String {
-        format!("readers/{}/", public_key_to_text(&self.first))
+        Self::prefix_of(&self.first)
+    }
+
+    /// [`Publication::prefix`] for the client whose first key is `first`, on any ledger.
+    pub fn prefix_of(first: &PublicKey) -> String {
+        format!("readers/{}/", public_key_to_text(first))
     }
 
     /// The keys of `kv` that hold the reader key, and its signature.

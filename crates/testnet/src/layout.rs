@@ -117,25 +117,12 @@ struct ReplicaKeys {
     transport: Ed25519Signer,
 }
 
-/// Creates a testnet in `dir`, which must be empty or not exist. Validates `plan` before writing
-/// any file.
+/// Creates a testnet in `dir`, which must be empty or not exist. `complete` gets the genesis for `plan`, and
+/// may add to it. Validates the result before writing any file.
 ///
 /// # Errors
-/// If `dir` is not empty, `plan` gives no valid genesis, a port is taken, or a file cannot be written.
-pub fn create(dir: &Path, plan: &Plan) -> Result<Testnet> {
-    write_files(dir, plan, false)
-}
-
-/// Like [`create`], for a ledger in which two members are a primary and a standby. `plan` must allow
-/// a crash-only ledger.
-///
-/// # Errors
-/// As [`create`].
-pub fn create_with_standby(dir: &Path, plan: &Plan) -> Result<Testnet> {
-    write_files(dir, plan, true)
-}
-
-fn write_files(dir: &Path, plan: &Plan, standby: bool) -> Result<Testnet> {
+/// If `dir` is not empty, the genesis is not valid, a port is taken, or a file cannot be written.
+pub fn create(dir: &Path, plan: &Plan, complete: impl FnOnce(Genesis) -> Genesis) -> Result<Testnet> {
     if !is_fresh(dir) {
         return Err(Error::NotEmpty { dir: dir.to_owned() });
     }
@@ -150,7 +137,7 @@ fn write_files(dir: &Path, plan: &Plan, standby: bool) -> Result<Testnet> {
     let operators: Vec<Ed25519Signer> = (0..plan.operators).map(|_| Ed25519Signer::generate()).collect();
     let pair = |_| ReplicaKeys { vote: Ed25519Signer::generate(), transport: Ed25519Signer::generate() };
     let replicas: Vec<ReplicaKeys> = places.iter().map(pair).collect();
-    let genesis = genesis(plan, faults, &places, &replicas, (&client, &operators)).with_standby(standby);
+    let genesis = complete(genesis(plan, faults, &places, &replicas, (&client, &operators)));
     let text = genesis_file::print(&genesis);
     let trust =
         TrustRoot::from_genesis(genesis).map_err(|error| Error::BadGenesis { why: error.to_string() })?;
@@ -204,14 +191,11 @@ fn genesis(
         transport: keys.transport.public_key(),
         peer: place.to_string(),
         api: format!("http://{place}"),
-        standby: false,
     });
     // The replicas share one machine, and a block costs it n² signatures. With the usual timeouts,
     // a large network would depose a healthy primary, and then finish no view change in time.
     let (usual, slowness) = (Parameters::default(), u64::from(plan.n).pow(2).div_ceil(200).clamp(1, 60));
     Genesis {
-        name: plan.name.clone(),
-        created: LedgerTime(wall_ms()),
         app: plan.app.clone(),
         faults,
         allow_crash_only: plan.allow_crash_only,
@@ -222,7 +206,6 @@ fn genesis(
             view_timeout_max_ms: usual.view_timeout_max_ms * slowness,
             ..usual
         },
-        members: members.collect(),
         clients: vec![NamedKey { name: "client".to_owned(), key: client.public_key() }],
         operators: (1..)
             .zip(operators)
@@ -233,6 +216,7 @@ fn genesis(
             .collect(),
         approvals: plan.operators / 2 + 1,
         registry: plan.registry,
+        ..Genesis::new(&plan.name, LedgerTime(wall_ms()), members.collect())
     }
 }
 

@@ -39,7 +39,5 @@ mod ready;
 pub mod supervisor;
 
 pub use error::Error;
-pub use layout::{
-    DEV_MARKER, NodeAddress, Plan, Testnet, create, create_with_standby, is_same_address, operator_keys,
-};
-pub use ready::{ready, replicas_down};
+pub use layout::{DEV_MARKER, NodeAddress, Plan, Testnet, create, is_same_address, operator_keys};
+pub use ready::{all_vote, ready, replicas_down};

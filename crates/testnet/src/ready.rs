@@ -50,14 +50,28 @@ pub async fn ready(dir: &Path, limit: Duration) -> Result<Client> {
     }
 }
 
-/// Waits until `client` gets an answer from every replica. Waiting for a first commit is not
-/// enough, because a quorum can commit before the last replica has started. Fails at once if a
-/// replica is down.
+/// Waits until every replica tells `client` that it votes. Waiting for a first commit is not enough,
+/// because a quorum can commit before the last replica has started.
+///
+/// # Errors
+/// At once if a replica is down, and otherwise after `limit`.
+pub async fn all_vote(dir: &Path, client: &Client, limit: Duration) -> Result {
+    until_all(dir, client, limit, |state| ["normal", "standby"].contains(&state)).await
+}
+
+/// Like [`all_vote`], for replicas in any state.
 pub(crate) async fn all_answer(dir: &Path, client: &Client, limit: Duration) -> Result {
+    until_all(dir, client, limit, |_| true).await
+}
+
+async fn until_all(dir: &Path, client: &Client, limit: Duration, is_good: fn(&str) -> bool) -> Result {
     let deadline = Instant::now() + limit;
     loop {
-        let silent = client.status().await.into_iter().find_map(|(url, answer)| Some((url, answer.err()?)));
-        let Some((url, why)) = silent else { return Ok(()) };
+        let late = client.status().await.into_iter().find_map(|(url, answer)| match answer {
+            Ok(status) => (!is_good(&status.state)).then(|| (url, format!("its state is {}", status.state))),
+            Err(why) => Some((url, why.to_string())),
+        });
+        let Some((url, why)) = late else { return Ok(()) };
         let down = replicas_down(dir).await;
         if down.is_some() || Instant::now() >= deadline {
             let why = down.unwrap_or_else(|| format!("{url}: {why}"));

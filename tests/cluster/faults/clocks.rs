@@ -57,10 +57,8 @@ fn a_ledger_whose_time_is_ahead_takes_transactions() {
         std::fs::remove_dir_all(place.path(node).join("data")).unwrap();
         place.succeed(&["node", "init", "--dir", node]);
     }
-    let checked = place.run(&["genesis", "check", "net/genesis.toml"]);
-    assert!(checked.status.success());
-    let warning = String::from_utf8_lossy(&checked.stderr).into_owned();
-    assert!(warning.contains("in the future by this machine's clock"), "{warning}");
+    let refused = place.fail(&["genesis", "check", "net/genesis.toml"], 1);
+    assert!(refused["what"].to_string().contains("in the future by this machine's clock"), "{refused}");
 
     net.up();
     assert_eq!(net.json(&["kv", "put", "a", "1"])["outcome"], "committed");

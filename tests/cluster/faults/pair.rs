@@ -27,13 +27,12 @@ fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
     let place = Place::new();
     let net = place.testnet(&["--standby"]);
     in_step(&net);
-    net.json(&["rules", "raise"]);
     net.succeed(&["operator", "set", "--view-timeout", "2s", "--view-timeout-max", "4s"]);
     net.succeed(&["kv", "put", "a", "1"]);
     let status = until_says(&net, "status", "in-step", 0);
     let standby = &status["nodes"][1];
     assert_eq!(standby["state"], "standby");
-    assert_eq!(standby["rules"][0]["active"], standby["rules"][0]["known"], "both have raised the rules");
+    assert_eq!(standby["rules"][0]["active"], standby["rules"][0]["known"], "both have the newest rules");
     until_says(&net, "why", "in-step", 0);
     let current = "/v1/kv/a?read=current";
     assert!((0..2).all(|node| is_ok(&net, node, "/readyz") && is_ok(&net, node, current)));

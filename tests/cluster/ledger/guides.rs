@@ -75,5 +75,5 @@ fn the_examples_of_locks_run() {
 #[test]
 fn the_examples_of_test_ledgers_and_faults_run() {
     let place = Place::new();
-    run_page(&place.testnet_with_links(), include_str!("../../../docs/develop/testing.md"), 3);
+    run_page(&place.testnet_with_links(), include_str!("../../../docs/develop/testing.md"), 4);
 }

@@ -311,7 +311,7 @@ fn a_narrow_key_on_a_private_ledger_reads_lists_and_writes_its_range() {
 #[test]
 fn a_ledger_without_blocks_and_without_coord_is_served() {
     let place = Place::new();
-    let net = place.new_testnet(&ONE_REPLICA);
+    let net = place.new_testnet(&[&ONE_REPLICA[..], &["--first-rules"]].concat());
     // A testnet's supervisor would make a block.
     let _node =
         Process(net.command(&["node", "run", "--dir", "node0"]).stderr(Stdio::null()).spawn().unwrap());

@@ -82,7 +82,7 @@ pub(crate) fn set_up(place: &Place, options: &[&str], api: impl Fn(&str) -> Stri
 #[test]
 fn four_operators_set_up_a_ledger() {
     let place = Place::new();
-    let (mut nodes, addresses) = set_up(&place, &["--plain"], |_| String::new());
+    let (mut nodes, addresses) = set_up(&place, &["--plain", "--registry", "closed"], |_| String::new());
     let endpoints = addresses.join(",");
     let on_ledger = ["--genesis", "genesis.toml", "-e", &endpoints];
     let signing = [&on_ledger[..], &["-k", "client.pem"]].concat();

@@ -51,7 +51,7 @@ fn a_genesis_comes_from_files_as_people_pass_them_on() {
     // If the ledger has only one member, port 0 is allowed. The operating system then chooses the
     // port.
     let sole = ["--member", "alice/member.toml@127.0.0.1:0", "--allow-crash-only", "--out", "sole.toml"];
-    let made = place.run(&[&new[..4], &sole, &["--client", client]].concat());
+    let made = place.run(&[&new[..4], &sole, &new[new.len() - 4..]].concat());
     assert!(
         made.status.success() && String::from_utf8_lossy(&made.stderr).contains("not a port"),
         "{made:?}"

@@ -37,6 +37,15 @@ fn steady(text: &str) -> String {
     text.split('\n').map(line).collect()
 }
 
+/// What the command `line` has printed, without the rules and roles of a genesis, which 0.4.0 does not show.
+// Until 0.6: the last release has no genesis of format 3.
+fn known(line: &str, text: &str) -> String {
+    let starts = ["rules    ", "roles    ", "  \"rules\": ", "  \"changes\": "];
+    let is_new =
+        |shown: &&str| line.contains("genesis ") && starts.iter().any(|start| shown.starts_with(start));
+    text.split_inclusive('\n').filter(|shown| !is_new(shown)).collect()
+}
+
 struct Both<'p> {
     net: Net<'p>,
     differences: Vec<String>,
@@ -51,7 +60,7 @@ impl Both<'_> {
             let print = |mut command: std::process::Command| {
                 let output = command.current_dir(self.net.dir()).output().unwrap();
                 assert!(output.status.code() != Some(2), "{line}: {output:?}");
-                (output.status.code(), steady(&String::from_utf8_lossy(&output.stdout)))
+                (output.status.code(), steady(&known(line, &String::from_utf8_lossy(&output.stdout))))
             };
             let both =
                 || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&arguments)];

@@ -51,7 +51,6 @@ fn a_quorum_of_arm_and_x86_executes_a_contract() {
     let log = File::create(net.dir().join("node3/node.log")).unwrap();
     let arm = Process(on_arm(&net, "node run --dir node3").stderr(log).spawn().unwrap());
     until("all replicas vote", || net.status().0);
-    net.json(&["rules", "raise"]);
     // Without node2, each block needs the signature of node3.
     net.succeed(&["testnet", "kill", "2"]);
     deploy_counter(&net);

@@ -1,4 +1,4 @@
-//! A new testnet needs all its replicas to reach the newest rules and `coord`, but only a quorum to commit.
+//! A new testnet waits for all its replicas, but needs only a quorum for its rules, `coord` and commits.
 
 use std::fs::File;
 use std::process::{Child, Command, Stdio};
@@ -34,16 +34,16 @@ fn said(net: &Net<'_>) -> String {
     std::fs::read_to_string(net.place.path("said")).unwrap()
 }
 
-fn has_coord(net: &Net<'_>) -> bool {
-    net.json(&["app", "list"]).to_string().contains("coord")
-}
-
 #[test]
 fn a_detached_testnet_waits_for_its_last_replica() {
     let place = Place::new();
     let net = place.new_testnet(&[]);
     assert!(start_with_a_late_replica(&net, &["--detach"]).wait().unwrap().success(), "{}", said(&net));
-    assert!(has_coord(&net) && !said(&net).contains("warning"), "{}", said(&net));
+    assert!(
+        net.status().1["nodes"][3]["state"] == "normal" && !said(&net).contains("warning"),
+        "{}",
+        said(&net)
+    );
 }
 
 /// Here the thread that waits is the supervisor's, which also carries the packets of the links.
@@ -53,12 +53,12 @@ fn a_testnet_in_the_foreground_works_while_it_waits_for_its_last_replica() {
     let net = place.new_testnet(&[]);
     let up = start_with_a_late_replica(&net, &[]);
     until("the testnet is ready", || said(&net).contains("ready in"));
-    assert!(has_coord(&net), "{}", said(&net));
+    assert_eq!(net.status().1["nodes"][3]["state"], "normal", "{}", said(&net));
     end(up);
 }
 
 #[test]
-fn a_testnet_with_a_replica_down_says_what_it_lacks_and_gains_it_at_the_next_start() {
+fn a_testnet_with_a_replica_down_says_so_and_has_the_newest_rules_and_coord() {
     let place = Place::new();
     let net = place.new_testnet(&[]);
     let settings = net.dir().join("node3/quorate.toml");
@@ -67,11 +67,7 @@ fn a_testnet_with_a_replica_down_says_what_it_lacks_and_gains_it_at_the_next_sta
 
     let up = place.run(&["testnet", "up", "net", "--detach", "--wait", "1h"]);
     let said = String::from_utf8_lossy(&up.stderr);
-    assert!(up.status.success() && said.contains("may lack the newest rules or coord"), "{said}");
-    assert!(said.contains("node3 is down") && !has_coord(&net), "{said}");
-
-    net.succeed(&["testnet", "down"]);
-    std::fs::write(&settings, text).unwrap();
-    net.up();
-    assert!(has_coord(&net));
+    assert!(up.status.success() && said.contains("node3 is down"), "{said}");
+    assert!(net.json(&["app", "list"]).to_string().contains("coord"));
+    assert_eq!(net.status().1["nodes"][0]["rules"][0]["active"], quorate_types::rules::RELEASED);
 }

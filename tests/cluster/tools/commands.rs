@@ -148,10 +148,7 @@ fn every_command_runs_against_a_live_testnet() {
         ("password set", "shop --users users.toml"),
         ("password list", "--users users.toml"),
         ("password remove", "shop --users users.toml"),
-        (
-            "genesis new",
-            "--name solo --member eve/member.toml@127.0.0.1:1 --allow-crash-only --out solo.toml",
-        ),
+        ("genesis new", "--name solo cards/fay.toml --allow-crash-only --out solo.toml"),
         ("genesis show", ""),
         ("genesis hash", "genesis.toml"),
         ("genesis check", "genesis.toml"),
@@ -229,8 +226,8 @@ fn every_command_runs_against_a_live_testnet() {
     run.extend(changes.map(str::to_owned));
     // The tests in operate/pair.rs promote a standby.
     run.insert("member promote".to_owned());
-    // The tests in rules.rs raise the rules version and downgrade a node.
-    run.extend(["rules propose", "rules raise", "node downgrade"].map(str::to_owned));
+    // The tests in rules.rs raise the rules version.
+    run.extend(["rules propose", "rules raise"].map(str::to_owned));
     // The tests of `quorate-examples` cover `app get`.
     run.insert("app get".to_owned());
     // A ledger of `kv` can add nothing, which roles.rs checks.
@@ -254,7 +251,7 @@ fn every_command_runs_against_a_live_testnet() {
     run.extend(["sql query", "sql follow", "sql check", "sql receipt"].map(str::to_owned));
     // The tests in locks.rs cover leases.
     run.insert("lease show".to_owned());
-    // The tests in consortium.rs and released_clients.rs cover ledgers with several operators.
+    // The tests in consortium.rs cover ledgers with several operators.
     run.extend(["operator approve", "operator withdraw"].map(str::to_owned));
     // The tests in proposals.rs cover the commands that need a pending proposal.
     run.extend(["proposal show", "proposal approve", "proposal withdraw"].map(str::to_owned));
@@ -317,7 +314,8 @@ fn documents_match_their_schemas() {
         vec!["password", "remove", "shop", "--users", "users.toml"],
         vec!["key", "token"],
         vec!["key", "new", "--role", "replica", "--name", "eve", "--out", "eve"],
-        "genesis new --name solo --member eve/member.toml@127.0.0.1:1 --allow-crash-only --out solo.toml"
+        "genesis new --name solo --member eve/member.toml@127.0.0.1:1 --allow-crash-only --out solo.toml \
+         --operator qpk12jcds8g05lgqujnavqxl4wn09v3qxkezlce4u9ld7hu65kas2p6q3jlj9t"
             .split(' ')
             .collect(),
         vec!["member", "list"],

@@ -51,7 +51,6 @@ fn make_keys(base: &Path, peers: &[SocketAddr]) -> Vec<GenesisMember> {
                 transport: transport.public_key(),
                 peer: peer.to_string(),
                 api: String::new(),
-                standby: false,
             }
         })
         .collect()
@@ -63,6 +62,10 @@ impl Cluster {
         let peers = addresses(&place);
         let client = Ed25519Signer::generate();
         let genesis = Genesis {
+            format: quorate_types::GenesisFormat::V3,
+            rules: quorate_types::rules::RELEASED,
+            changes: Vec::new(),
+            standby: false,
             name: "test".to_owned(),
             created: LedgerTime(now_ms()),
             app: "kv".to_owned(),

@@ -119,13 +119,11 @@ impl Place {
         net
     }
 
-    /// Creates and starts a testnet that stays on rules version 1. The testnet models a ledger
-    /// whose operators have upgraded the binary, but have not yet switched the ledger to the newer
-    /// execution rules.
+    /// Creates and starts a testnet with a genesis of format 1. It models a ledger of an earlier release
+    /// whose operators have upgraded the program, but never raised the rules.
     pub fn testnet_with_first_rules(&self, options: &[&str]) -> Net<'_> {
-        let net = self.new_testnet(options);
-        // A plain `testnet up` would raise the rules version, so start all four replicas with
-        // `--only`. With that option the command does not wait for the replicas, so wait here.
+        let net = self.new_testnet(&[&["--first-rules"], options].concat());
+        // With `--only`, the command leaves an application's rules alone, and does not wait for the replicas.
         self.succeed(&["testnet", "up", "net", "--detach", "--only", "0,1,2,3"]);
         until("all replicas vote", || net.status().0);
         net

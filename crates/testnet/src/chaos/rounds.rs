@@ -201,7 +201,7 @@ impl Chaos<'_> {
     /// Describes each replica's state and last block. For a replica that does not answer, gives the
     /// error instead.
     async fn states(&self) -> Vec<String> {
-        let line = |(url, answer): (String, Result<v1::Status, String>)| match answer {
+        let line = |(url, answer): (String, Result<v1::Status, _>)| match answer {
             Ok(status) => {
                 format!("{} is in state {} at block {}", status.node, status.state, status.executed)
             }

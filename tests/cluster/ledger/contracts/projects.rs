@@ -53,7 +53,7 @@ fn document(place: &Place, line: &str) -> Value {
 /// Runs the commands of `page` beside `quorate dev`, which goes on until the result is dropped.
 fn follow(place: &mut Place, page: &str) -> Stopped {
     let dev = Stopped(Some(place.command(&["dev", "--port", "0"]).stdout(Stdio::null()).spawn().unwrap()));
-    until("dev has the newest rules", || place.run(&["app", "list"]).stdout.ends_with(b"coord\tadded\n"));
+    until("dev is ready", || place.run(&["app", "list"]).stdout.ends_with(b"coord\tadded\n"));
     // The pages leave out cargo's messages.
     place.environment.push(("CARGO_TERM_QUIET", "true".into()));
     let mut console = Console::new(place).installed();

@@ -40,22 +40,20 @@ fn an_address_that_others_can_reach_needs_shared() {
 }
 
 #[test]
-fn a_ledger_without_coord_gets_the_commands_that_add_it() {
+fn a_ledger_without_coord_gets_the_command_that_adds_it() {
     let place = Place::new();
-    let net = place.new_testnet(&[]);
+    let net = place.new_testnet(&["--first-rules"]);
     let fixes = || net.fail(&words("proxy --etcd 127.0.0.1:0"), 3)["fix"].to_string();
     let _nodes = ["node0", "node1", "node2", "node3"].map(|dir| start(&net, dir, &[]));
     until("all replicas vote", || net.status().0);
     let without_blocks = fixes();
     net.succeed(&words("kv put a 1"));
     for said in [without_blocks, fixes()] {
-        assert!(said.contains("quorate rules raise") && said.contains("quorate app add coord"), "{said}");
+        assert!(said.contains("quorate app add coord"), "{said}");
     }
     net.succeed(&words("--timeout 60s rules raise"));
-    let said = fixes();
-    assert!(!said.contains("rules raise") && said.contains("quorate app add coord"), "{said}");
     net.json(&words("app add coord"));
-    assert_eq!(Proxy::start(&net, "").put("a", "1"), 2);
+    assert_eq!(Proxy::start(&net, "").put("a", &super::large::long_text('a', 512 << 10)), 2);
 }
 
 #[test]
@@ -107,13 +105,9 @@ fn of_operators(net: &Net<'_>) -> usize {
 }
 
 #[test]
-fn a_testnet_with_several_operators_adds_coord_once() {
+fn a_testnet_has_coord_without_a_step_of_its_operators() {
     let place = Place::new();
     let net = place.testnet(&["--operators", "2"]);
     assert_eq!(Proxy::start(&net, "").put("a", "1"), 2);
-    let sent = of_operators(&net);
-    assert!(sent >= 2, "one operator proposes, and the other approves");
-    net.succeed(&["testnet", "down"]);
-    net.up();
-    assert_eq!(of_operators(&net), sent);
+    assert_eq!(of_operators(&net), 0);
 }

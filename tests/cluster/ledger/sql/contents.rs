@@ -102,7 +102,6 @@ async fn after_random_calls_the_state_is_the_ledgers() {
     net.json(&["kv", "put", "k1", "under the first rules"]);
     operator(&net, 1, "rules raise");
     operator(&net, 1, "app add coord");
-    operator(&net, 1, "app upgrade coord");
     deploy_counter(&net);
     let (client, proxy, draws) = (connect(&net, "client").await, Proxy::start(&net, ""), &mut Draws(0));
     random_calls(&client, &proxy, draws).await;
@@ -293,7 +292,8 @@ async fn no_bytes_of_a_client_stop_a_follower() {
 fn a_copy_is_current_before_the_first_block() {
     let place = Place::new();
     let Some(postgres) = postgres(&[]) else { return };
-    let net = place.new_testnet(&ONE_MEMBER);
+    // Only a genesis of an older format leaves a ledger without blocks.
+    let net = place.new_testnet(&[&ONE_MEMBER[..], &["--first-rules"]].concat());
     let mut node = net.command(&["node", "run", "--dir", "node0"]);
     let _node = Process(node.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     until("the node votes", || net.status().0);

@@ -2,6 +2,8 @@
 
 use super::{ALONE, Nodes, client_of, entries, json, lose_disks, printed, refused, until_it_commits};
 use crate::tools::commands::check;
+use quorate_proof::genesis_file;
+use quorate_types::Genesis;
 use serde_json::Value;
 use support::harness::{Place, all_equal, until, words};
 use support::load::Load;
@@ -48,14 +50,21 @@ fn a_ledger_without_operators_stays_on_rules_1_and_gets_an_operator() {
     lose_disks(&net, "node0");
     std::fs::remove_file(net.dir().join("genesis.toml")).unwrap();
     json(&net, "key new --role replica --out solo");
-    let client_key = json(&net, "key show keys/client.pem")["public"].as_str().unwrap().to_owned();
+    let key = |role| json(&net, &format!("key show keys/{role}.pem"))["public"].as_str().unwrap().to_owned();
+    let [client_key, operator_key] = ["client", "operator"].map(key);
     json(
         &net,
         &format!(
-            "genesis new --name bare --allow-crash-only --client {client_key} --member solo/member.toml@{}",
+            "genesis new --name bare --allow-crash-only --registry closed --plain --client {client_key} \
+             --operator {operator_key} --member solo/member.toml@{}",
             net.api(0)
         ),
     );
+    // Releases up to 0.4.0 wrote such a genesis.
+    let file = net.dir().join("genesis.toml");
+    let genesis = genesis_file::parse(&std::fs::read_to_string(&file).unwrap()).unwrap();
+    let bare = Genesis { operators: Vec::new(), ..genesis.with_first_rules() };
+    std::fs::write(file, genesis_file::print(&bare)).unwrap();
     std::fs::copy(net.dir().join("node0/quorate.toml"), net.dir().join("solo/quorate.toml")).unwrap();
     json(&net, "node init --dir solo");
     let nodes = Nodes::start(&net, "solo");

@@ -30,9 +30,7 @@ const OTHER_PROBLEMS: [&str; 2] = ["  why: no gateway has answered", "  why: htt
 
 /// Describes the first line in which `printed` differs from the page's text `shown`.
 pub(super) fn difference(shown: &str, printed: &str) -> Option<String> {
-    // `status` warns of rules that read "1 of 3": see `masked_row`.
-    let is_compared = |line: &&str| !line.starts_with("warning: the ledger follows version");
-    let (mut shown, mut printed) = (shown.lines().filter(is_compared), printed.lines().filter(is_compared));
+    let (mut shown, mut printed) = (shown.lines(), printed.lines());
     loop {
         match (shown.next(), printed.next()) {
             (None, None) => return None,
@@ -60,16 +58,14 @@ fn is_same(shown: &str, printed: &str) -> bool {
 fn masked_row<'t>(cells: impl Iterator<Item = &'t str>) -> Vec<String> {
     let mut cells: Vec<String> = cells.map(masked).collect();
     match &mut cells[..] {
-        // A row of `status`. A replica that starts late on a busy machine may lose its place as
-        // primary, and may keep `testnet up` from raising the rules, which then read "1 of 3".
-        [_, role, _, view, executed, _, _, _, rules]
+        // A row of `status`. A replica that starts late on a busy machine may lose its place as primary.
+        [_, role, _, view, executed, _, _, _, _]
             if ["primary", "backup", "standby"].contains(&role.as_str()) =>
         {
             "ROLE".clone_into(role);
             for number in [view, executed] {
                 *number = masked_phrase(number, "#");
             }
-            *rules = masked_phrase(rules, "# of ").replace("# of ", "");
         }
         // A row of `history`, which begins with the position of the write.
         [write, _, _, _, _, _] => *write = masked_phrase(write, "#.#"),
@@ -149,7 +145,6 @@ node0\tbackup\tnormal\t1\t11\t0\t3/3\thttp://127.0.0.1:40001\t3
 #[test]
 fn ids_and_times_may_differ() {
     assert_eq!(difference(SHOWN, PRINTED), None);
-    assert_eq!(difference(SHOWN, &PRINTED.replace("\t3\n", "\t1 of 3\n")), None);
 }
 
 #[test]
@@ -169,6 +164,7 @@ fn a_changed_word_number_or_line_is_a_difference() {
         ("normal", "halted"),
         ("3/3", "2/3"),
         ("\t3\n", "\t4\n"),
+        ("\t3\n", "\t1 of 3\n"),
         ("\t3\n", "\t3\tmore\n"),
         ("\n120", "\n121"),
         ("\n120", ""),

@@ -3,6 +3,7 @@
 use super::genesis::{member_of, public_key};
 use super::key::MemberFile;
 use crate::failure::{Failure, Result};
+use crate::founding::{Organisations, client_name};
 use crate::names::word;
 use crate::text_files;
 use base64::Engine;
@@ -92,11 +93,6 @@ fn no_card(path: &Path, why: String) -> Failure {
     )
 }
 
-/// The name of an organisation's first client.
-pub(super) fn client_name(organisation: &str) -> String {
-    format!("{organisation}-app")
-}
-
 /// The certificates in `text`, written anew in PEM. Nothing else in it, such as a key, may reach a card or `trust.pem`.
 pub(super) fn certificates_in(text: &str) -> Result<String, String> {
     Ok(quorate_api::certificates(text.as_bytes())?.iter().map(|der| pem(der)).collect())
@@ -132,6 +128,15 @@ impl Cards {
             if !found.contains(one) {
                 found.push(one.clone());
             }
+        }
+        found
+    }
+
+    /// The organisations that these cards name.
+    pub(super) fn organisations(&self) -> Organisations {
+        let mut found = Organisations::new();
+        for card in &self.0 {
+            found.entry(card.operator.name.clone()).or_default().insert(card.client.key);
         }
         found
     }
@@ -176,10 +181,15 @@ impl Cards {
         else {
             return Ok(());
         };
-        Err(Failure::new(ErrorCode::BadGenesis)
-            .what("the genesis differs from the cards")
-            .why(first)
-            .only_fix("name the cards of all founders, and of no member that has joined later")
-            .fix("if you did, do not use this genesis"))
+        Err(differs(first))
     }
+}
+
+/// The failure for a genesis that the cards do not give.
+pub(super) fn differs(why: String) -> Failure {
+    Failure::new(ErrorCode::BadGenesis)
+        .what("the genesis differs from the cards")
+        .why(why)
+        .only_fix("name the cards of all founders, and of no member that has joined later")
+        .fix("if you did, do not use this genesis")
 }

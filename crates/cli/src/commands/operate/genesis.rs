@@ -1,7 +1,9 @@
 //! `quorate genesis`: creates, shows and checks the file that defines a ledger.
 
 mod documents;
+mod mistakes;
 pub(super) mod named_keys;
+mod rights;
 mod warnings;
 
 use crate::commands::operate::card::Cards;
@@ -9,10 +11,9 @@ use crate::commands::operate::key::MemberFile;
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
 use crate::governance::addresses::warn;
-use crate::governance::raising::reports::first_command;
-use crate::governance::raising::standing::BY_MEMBERS;
-use crate::lookalikes;
-use crate::names::{check_new, word};
+use crate::governance::raising::reports::{first_command, option_for};
+use crate::governance::setup::application_has_versions;
+use crate::names::word;
 use crate::options::NewLedger;
 use crate::runtime::online;
 use crate::safe_files;
@@ -23,8 +24,11 @@ use documents::{
     Checked, Created, Described, GENESIS_CHECK, GENESIS_HASH, GENESIS_NEW, GENESIS_SHOW, Hashed, parameters,
 };
 use futures_util::future::join_all;
+pub(super) use mistakes::refuse_slips;
+use mistakes::{Intended, refuse_mistakes};
 use quorate_client::TrustRoot;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier, public_key_from_text, public_key_to_text};
+use quorate_ledger::LedgerError;
 use quorate_ledger::reopen::{has_opening, listed_clients};
 use quorate_proof::genesis_file;
 use quorate_system::wall_ms;
@@ -32,13 +36,17 @@ use quorate_types::{
     ErrorCode, Genesis, GenesisMember, LedgerTime, Parameters, PublicKey, RegistryMode, Signature,
 };
 use std::path::{Path, PathBuf};
-use warnings::{addresses, warnings};
+use warnings::warnings;
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
     /// Create a genesis from the public keys of its members
+    ///
+    /// The ledger is private. If several organisations share it, the client of each card may read
+    /// everything, but write only below its organisation's name. A single organisation's clients may do
+    /// everything.
     New(NewGenesis),
-    /// Show a genesis, and how many faulty members it tolerates
+    /// Show a genesis: its members, rules and roles, and how many faulty members it tolerates
     Show {
         /// Genesis file; by default the genesis of the ledger in use
         file: Option<PathBuf>,
@@ -48,14 +56,29 @@ pub(crate) enum Command {
         /// Genesis file; by default the genesis of the ledger in use
         file: Option<PathBuf>,
     },
-    /// Check that a genesis is valid, and warn of mistakes that nobody can correct later
-    Check {
-        /// Genesis file, or - to read from stdin
-        file: PathBuf,
-        /// Also check that the genesis has exactly the members, operators and clients of these cards
-        #[arg(value_name = "CARD")]
-        cards: Vec<PathBuf>,
-    },
+    /// Check that a genesis is valid, and has no mistake that would last
+    Check(CheckGenesis),
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct CheckGenesis {
+    /// Genesis file, or - to read from stdin
+    file: PathBuf,
+    /// Also check that the genesis has exactly the members, operators, clients and roles that these cards give
+    #[arg(value_name = "CARD")]
+    cards: Vec<PathBuf>,
+    /// Accept this number of faulty members, although the ledger could tolerate more
+    #[arg(long, value_name = "F")]
+    faults: Option<u16>,
+    /// Accept this number of approvals for a change, although it is no majority of the operators
+    #[arg(long, value_name = "COUNT")]
+    approvals: Option<u16>,
+    /// Accept two clients, or two operators, whose names are or look the same
+    #[arg(long)]
+    allow_same_name: bool,
+    /// Accept that every key may write everything, although the cards are of several organisations
+    #[arg(long)]
+    open: bool,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -69,20 +92,26 @@ pub(crate) struct NewGenesis {
     /// A member's member.toml file, followed by the address that other members connect to
     #[arg(long = "member", required_unless_present = "cards", value_name = "MEMBER.toml@HOST:PORT")]
     pub(crate) members: Vec<String>,
-    /// A client that may write. KEY is a public key (qpk1...), or a file that holds one. Clients
+    /// A client that may read and write everything. KEY is a public key (qpk1...), or a file that holds one. Clients
     /// without a NAME are called client0, client1 and so on
     #[arg(long = "client", value_name = "[NAME=]KEY")]
     pub(crate) clients: Vec<String>,
     /// An operator, given like a client. Operators approve changes of the ledger
     #[arg(long = "operator", value_name = "[NAME=]KEY")]
     pub(crate) operators: Vec<String>,
+    /// How many operators must approve a change; by default more than half
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) approvals: Option<u16>,
     /// Accept two clients, or two operators, whose names are or look the same
     #[arg(long)]
     pub(crate) allow_same_name: bool,
     #[command(flatten)]
     pub(crate) ledger: NewLedger,
-    /// Write https:// addresses into the genesis, for client APIs that use TLS
+    /// Give each --member an http:// address, for client APIs without TLS
     #[arg(long)]
+    pub(crate) plain: bool,
+    /// Give each --member an https:// address, which is the default
+    #[arg(long, hide = true, conflicts_with = "plain")]
     pub(crate) https: bool,
     /// Allow 8 ms for a signature instead of 1 ms, by more frequent checkpoints. Choose this if any vote key
     /// will be behind an agent: it cannot be changed later
@@ -98,6 +127,7 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
         Command::New(options) => new(context, options),
         Command::Show { file } => {
             let trust = given_or_in_use(context, file.as_deref())?;
+            check_block_0(trust.genesis())?;
             context.output.data(&GENESIS_SHOW.of(&Described::of(&trust)), || whole_text(&trust));
             Ok(())
         }
@@ -107,118 +137,102 @@ pub(crate) fn run(context: &Context, command: Command) -> Result {
             context.output.data(&document, || ledger.to_string());
             Ok(())
         }
-        Command::Check { file, cards } => {
-            let trust = read_genesis(&file)?;
-            if !cards.is_empty() {
-                Cards::read(&cards)?.check(trust.genesis())?;
-            }
-            let warnings = all_warnings(trust.genesis());
-            let checked = Checked { genesis: Described::of(&trust), valid: true, warnings };
-            context.output.data(&GENESIS_CHECK.of(&checked), || format!("valid\n{}", whole_text(&trust)));
-            note(context, &checked.warnings);
-            // A ledger cannot correct an address before all members have answered at theirs.
-            let peers = trust.genesis().members.iter().filter(|_| !cards.is_empty());
-            online(async {
-                Ok(join_all(peers.map(|member| warn(context, Some(&member.peer), None))).await)
-            })?;
-            Ok(())
-        }
+        Command::Check(options) => check(context, &options),
     }
 }
 
+fn check(context: &Context, options: &CheckGenesis) -> Result {
+    let &CheckGenesis { faults, approvals, allow_same_name, open, .. } = options;
+    let trust = read_genesis(&options.file)?;
+    let (genesis, has_cards) = (trust.genesis(), !options.cards.is_empty());
+    check_block_0(genesis)?;
+    if has_cards {
+        let cards = Cards::read(&options.cards)?;
+        cards.check(genesis)?;
+        rights::check(&trust, &cards, open)?;
+    }
+    refuse_slips(genesis)?;
+    refuse_mistakes(genesis, Intended { faults, approvals, allow_same_name }, wall_ms())?;
+    let checked = Checked { genesis: Described::of(&trust), valid: true, warnings: own_warnings(genesis) };
+    context.output.data(&GENESIS_CHECK.of(&checked), || format!("valid\n{}", whole_text(&trust)));
+    note(context, &checked.warnings);
+    // A node cannot reach a member at a wrong address, so look for one before any node starts.
+    let peers = genesis.members.iter().filter(|_| has_cards);
+    online(async { Ok(join_all(peers.map(|member| warn(context, Some(&member.peer), None))).await) })?;
+    Ok(())
+}
+
 fn new(context: &Context, options: NewGenesis) -> Result {
-    let scheme = if options.https { "https" } else { "http" };
+    let scheme = if options.plain { "http" } else { "https" };
     let cards = Cards::read(&options.cards)?;
     let mut members = cards.distinct(|card| &card.member);
     for text in &options.members {
         members.push(read_member(text, scheme)?);
     }
-    let n = u16::try_from(members.len()).unwrap_or(u16::MAX);
     let clients =
         [cards.distinct(|card| &card.client), named_keys::read("client", &options.clients)?].concat();
     let operators =
         [cards.distinct(|card| &card.operator), named_keys::read("operator", &options.operators)?].concat();
+    let NewGenesis { ledger, approvals, allow_same_name, .. } = options;
+    let usual = Genesis::new(&options.name, LedgerTime(wall_ms()), members);
     let genesis = Genesis {
-        name: options.name,
-        created: LedgerTime(wall_ms()),
-        app: options.ledger.app,
-        faults: options.ledger.faults.unwrap_or(n.saturating_sub(1) / 3),
-        allow_crash_only: options.ledger.allow_crash_only || options.ledger.standby,
+        app: ledger.app,
+        faults: ledger.faults.unwrap_or(usual.faults),
+        allow_crash_only: ledger.allow_crash_only || ledger.standby,
+        standby: ledger.standby,
         parameters: match options.slow_signers {
             true => Parameters { checkpoint_every: 16, window: 32, ..Parameters::default() },
             false => Parameters::default(),
         },
-        approvals: u16::try_from(operators.len() / 2 + 1).unwrap_or(1),
-        members,
+        approvals: approvals.unwrap_or(mistakes::majority(operators.len())),
         clients,
         operators,
-        registry: options.ledger.registry.into(),
-    }
-    .with_standby(options.ledger.standby);
-    if genesis.standby() && genesis.operators.is_empty() {
+        registry: ledger.registry.or(RegistryMode::Private),
+        ..usual
+    };
+    if genesis.standby && genesis.operators.is_empty() {
         return Err(Failure::new(ErrorCode::BadGenesis)
             .what("--standby needs an operator")
             .why("only operators can make the standby the primary")
             .fix("name one: --operator NAME=KEY"));
     }
-    let stops_with_either = n == 2 && !genesis.standby();
     refuse_slips(&genesis)?;
-    if !options.allow_same_name {
-        refuse_same_names(&genesis)?;
-    }
-    let raise = match genesis.operators.is_empty() {
-        true => BY_MEMBERS.to_owned(),
-        false => format!("quorate rules {} --key OPERATOR.pem", first_command(&genesis)),
-    };
-    let is_readable = genesis.registry != RegistryMode::Private;
-    create(context, genesis, &options.out)?;
-    if is_readable && !options.cards.is_empty() {
-        context
-            .output
-            .note("anyone who reaches a node may read this ledger; with --private, only its keys may");
-    }
-    if stops_with_either {
+    let trust = TrustRoot::from_genesis(rights::add(genesis, &cards)?).map_err(|error| {
+        Failure::new(ErrorCode::BadGenesis)
+            .what("no valid genesis can be created with these options")
+            .why(error.to_string())
+            .fix("check that no member is missing, and correct the options")
+    })?;
+    let genesis = trust.genesis();
+    refuse_mistakes(genesis, Intended { faults: ledger.faults, approvals, allow_same_name }, wall_ms())?;
+    check_block_0(genesis)?;
+    create(context, &trust, &options.out)?;
+    if genesis.members.len() == 2 && !genesis.standby {
         context.output.note(
             "this ledger stops while either member is away; with --standby, the first goes on without the second",
         );
     }
-    context.output.note(format!(
-        "the ledger begins with version 1 of its rules; once all members run, reach the newest: {raise}"
-    ));
+    if application_has_versions(genesis) {
+        context.output.note(format!(
+            "the application begins with version 1 of its own rules; once all members run, reach the newest: \
+             quorate rules {}{} --key OPERATOR.pem",
+            first_command(genesis),
+            option_for(&genesis.app)
+        ));
+    }
     Ok(())
 }
 
-/// Rejects clearly wrong names and addresses in `genesis`, so that they never reach nodes or
-/// clients.
-pub(super) fn refuse_slips(genesis: &Genesis) -> Result {
-    genesis.names().try_for_each(|name| check_new(name))?;
-    // Do not reject a bad address if the ledger has a single member; a warning is enough. The
-    // ledger can still work: the member has no peers, and clients can give the right address with
-    // `--endpoint`.
-    match addresses(genesis).into_iter().next().filter(|_| genesis.members.len() > 1) {
-        Some(fault) => Err(Failure::input(fault, "nodes and clients find the members by these addresses")
-            .fix("correct the address after the @ of --member")),
-        None => Ok(()),
-    }
-}
-
-fn refuse_same_names(genesis: &Genesis) -> Result {
-    for (kind, keys) in [("client", &genesis.clients), ("operator", &genesis.operators)] {
-        if let Some((first, second)) = lookalikes::pairs(keys).next() {
-            let what = lookalikes::both_called(kind, &first.name, &second.name);
-            let mut failure =
-                Failure::input(what, "commands and histories could not tell them apart by name")
-                    .fix("choose another name, or insist: --allow-same-name");
-            if kind == "operator" {
-                failure = failure.fix(
-                    "each key in a genesis counts as one operator, so add a person's second key later: \
-                     quorate operator add NAME KEY --spare-of OPERATOR",
-                );
-            }
-            return Err(failure);
-        }
-    }
-    Ok(())
+/// Fails unless this program knows the rules of `genesis`, and they allow its changes.
+fn check_block_0(genesis: &Genesis) -> Result {
+    quorate_ledger::genesis_header(genesis).map(drop).map_err(|error| {
+        let (code, why) = match error {
+            LedgerError::Rules(unknown) => (ErrorCode::ProgramTooOld, unknown.to_string()),
+            LedgerError::Genesis(error) => (ErrorCode::BadGenesis, error.to_string()),
+            other => (ErrorCode::BadGenesis, other.to_string()),
+        };
+        Failure::new(code).what("no ledger can begin with this genesis").why(why)
+    })
 }
 
 /// Reads the genesis from `file`. If `file` is `None`, returns the genesis of the ledger that the
@@ -282,7 +296,6 @@ pub(super) fn member_of(
         transport,
         peer: address.to_owned(),
         api: format!("{scheme}://{address}"),
-        standby: false,
     })
 }
 
@@ -291,24 +304,17 @@ fn proves(key: PublicKey, member: &MemberFile, proof: &str) -> bool {
     Ed25519Verifier.verify(&[Claim::new(key, member.signed_bytes(), signature, Rule::Strict)]) == [true]
 }
 
-fn create(context: &Context, genesis: Genesis, out: &Path) -> Result {
+fn create(context: &Context, trust: &TrustRoot, out: &Path) -> Result {
     if out.exists() {
         return Err(Failure::new(ErrorCode::AlreadyInitialised)
             .what(format!("{} exists", out.display()))
             .why("an existing genesis is never overwritten")
             .fix("choose another file: --out FILE"));
     }
-    let printed = genesis_file::print(&genesis);
-    let trust = TrustRoot::from_genesis(genesis).map_err(|error| {
-        Failure::new(ErrorCode::BadGenesis)
-            .what("no valid genesis can be created with these options")
-            .why(error.to_string())
-            .fix("check that no member is missing, and correct the options")
-    })?;
-    safe_files::write(out, printed).map_err(|error| Failure::io(out, &error))?;
-    let warnings = all_warnings(trust.genesis());
-    let created = Created { genesis: Described::of(&trust), file: out.display().to_string(), warnings };
-    context.output.data(&GENESIS_NEW.of(&created), || text(&trust));
+    safe_files::write(out, genesis_file::print(trust.genesis())).map_err(|error| Failure::io(out, &error))?;
+    let warnings = own_warnings(trust.genesis());
+    let created = Created { genesis: Described::of(trust), file: out.display().to_string(), warnings };
+    context.output.data(&GENESIS_NEW.of(&created), || text(trust));
     note(context, &created.warnings);
     Ok(())
 }
@@ -319,10 +325,16 @@ fn note(context: &Context, warnings: &[String]) {
     }
 }
 
+/// The warnings about `genesis`, and its mistakes. For a reopening, which inherits them and must go on.
 pub(super) fn all_warnings(genesis: &Genesis) -> Vec<String> {
+    let mistakes = mistakes::mistakes(genesis, Intended::thresholds_of(genesis), wall_ms());
+    mistakes.iter().map(ToString::to_string).chain(own_warnings(genesis)).collect()
+}
+
+fn own_warnings(genesis: &Genesis) -> Vec<String> {
     let applications = quorate_ledger::applications();
     let names: Vec<String> = applications.iter().map(|application| application.name().to_owned()).collect();
-    warnings(genesis, wall_ms(), &names)
+    warnings(genesis, &names)
 }
 
 fn text(trust: &TrustRoot) -> String {
@@ -364,12 +376,17 @@ fn text(trust: &TrustRoot) -> String {
         }
     };
     lines.push(format!("clients  {registry}"));
+    // A reopened ledger has the rules and roles of the state that it begins with.
+    if !has_opening(genesis) {
+        lines.push(format!("rules    version {}", genesis.rules));
+        lines.push(format!("roles    {}", rights::summary(genesis)));
+    }
     lines.join("\n")
 }
 
 /// The line that names the roles, if `genesis` has a standby.
 pub(super) fn pair_line(genesis: &Genesis) -> Option<String> {
-    genesis.standby().then(|| match &genesis.members[..] {
+    genesis.standby.then(|| match &genesis.members[..] {
         [primary, standby] => {
             format!(
                 "pair     {} is the primary, and {} the standby",
@@ -389,6 +406,7 @@ fn whole_text(trust: &TrustRoot) -> String {
     for client in listed_clients(genesis) {
         lines.push(format!("client   {}  {}", word(&client.name), public_key_to_text(&client.key)));
     }
+    lines.extend(rights::texts(trust).iter().map(|change| format!("at first {change}")));
     for member in &genesis.members {
         let (name, api, key) = (word(&member.name), word(&member.api), public_key_to_text(&member.transport));
         lines.push(format!("gateway  {name}  {api}  transport key {key}"));
@@ -467,12 +485,10 @@ mod tests {
     }
 
     #[test]
-    fn a_new_genesis_has_no_name_twice_but_an_old_one_may() {
+    fn a_reopening_is_warned_of_the_mistakes_that_it_inherits() {
         let mut genesis = example();
-        assert!(refuse_same_names(&genesis).is_ok());
         let key = Ed25519Signer::from_seed(&[9; 32]).public_key();
         genesis.operators.push(NamedKey { name: "OP".to_owned(), key });
-        assert!(refuse_same_names(&genesis).unwrap_err().sentence().contains("op and OP"));
         assert!(all_warnings(&genesis).iter().any(|warning| warning.contains("op and OP")));
         assert!(TrustRoot::from_genesis(genesis).is_ok());
     }

@@ -1,10 +1,11 @@
 //! `quorate setup`: makes the files with which an organisation founds or joins a ledger.
 
-use super::card::{Card, CardFile, Cards, certificates_in, client_name};
+use super::card::{Card, CardFile, Cards, certificates_in};
 use super::key::{agent, new_key, new_member};
 use super::tls::{self, NodeCertificate};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::founding::client_name;
 use crate::names::{check_new, word, words};
 use crate::schema::{Document, Hash, Schema};
 use crate::{safe_files, text_files};

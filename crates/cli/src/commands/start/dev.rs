@@ -5,7 +5,8 @@ use crate::colour::{Line, Tone};
 use crate::console::{self, Console};
 use crate::context::{Context, cache_dir};
 use crate::failure::{Failure, Result};
-use crate::governance::setup::ready_with_coord;
+use crate::founding::{self, Organisations, client_name};
+use crate::governance::setup::ready_and_raised;
 use crate::guarded::{Rest, code, find_program, guarded};
 use crate::options::{Global, KeyUse, application};
 use crate::output::to_stderr;
@@ -15,7 +16,7 @@ use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_proxy::Address;
 use quorate_testnet::supervisor::{Ended, Supervisor};
 use quorate_testnet::{DEV_MARKER, Plan, Testnet, control, create};
-use quorate_types::{ErrorCode, RegistryMode};
+use quorate_types::{ErrorCode, Genesis, NamedKey, PublicKey, RegistryMode};
 use std::net::IpAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -40,6 +41,10 @@ pub(crate) struct Dev {
     /// Application that executes the transactions
     #[arg(long, visible_alias = "application", value_name = "NAME", default_value = "kv", value_parser = application)]
     pub(crate) app: String,
+    /// Make the ledger private, with the roles that `genesis new` gives two organisations. keys/client.pem
+    /// then writes only alice/*, and keys/bob.pem only bob/*
+    #[arg(long)]
+    pub(crate) private: bool,
     /// Once the network is ready, write the path of its directory to FILE
     #[arg(long, value_name = "FILE")]
     pub(crate) ready_file: Option<PathBuf>,
@@ -98,13 +103,20 @@ fn run_in(context: &Context, options: &Dev, dir: &Path, start: Instant) -> Resul
         n: options.n,
         base_port: options.port,
         address: options.address,
-        registry: RegistryMode::Open,
+        registry: if options.private { RegistryMode::Private } else { RegistryMode::Open },
         faults: None,
         allow_crash_only: options.allow_crash_only,
         operators: 1,
         checkpoint_every: 128,
     };
-    let testnet = create(dir, &plan)?;
+    let bob = options.private.then(Ed25519Signer::generate);
+    let testnet = create(dir, &plan, |genesis| match &bob {
+        Some(bob) => shared_with(genesis, bob.public_key()),
+        None => genesis.with_changes(&founding::coord()),
+    })?;
+    if let Some(bob) = bob {
+        bob.write_file(&dir.join("keys/bob.pem"), None)?;
+    }
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     // The supervisor's thread carries the packets of all links, so the console and the proxy get their
@@ -123,6 +135,16 @@ fn run_in(context: &Context, options: &Dev, dir: &Path, start: Instant) -> Resul
         threads.shutdown_background();
     }
     done
+}
+
+/// `genesis` for two organisations: alice has its client, and bob has a client with the key `bob`.
+fn shared_with(genesis: Genesis, bob: PublicKey) -> Genesis {
+    let keys = [("alice", genesis.clients[0].key), ("bob", bob)];
+    let clients = keys.map(|(name, key)| NamedKey { name: client_name(name), key });
+    let organisations = Organisations::from(keys.map(|(name, key)| (name.to_owned(), [key].into())));
+    let genesis = Genesis { clients: clients.into(), ..genesis };
+    let roles = founding::roles(&genesis, &organisations).expect("alice and bob are good names");
+    genesis.with_changes(&[founding::coord(), roles].concat())
 }
 
 /// A context for the network in `dir`, whichever ledger the user's options name.
@@ -186,7 +208,7 @@ async fn session(
     threads: Option<&Runtime>,
     start: Instant,
 ) -> Result<u8> {
-    let client = ready_with_coord(context.output, dir, READY_LIMIT).await?;
+    let client = ready_and_raised(context.output, dir, READY_LIMIT, true).await?;
     let proxy = match threads.filter(|_| !options.protocols.is_empty()) {
         Some(threads) => Some(start_proxy(context, dir, options.protocols.clone(), threads).await?),
         None => None,
@@ -196,7 +218,7 @@ async fn session(
         None => None,
     };
     if !context.output.quiet {
-        announce(context, dir, testnet, client.trust().members().quorums());
+        announce(context, dir, testnet, client.trust().members().quorums(), options.private);
     }
     if let Some(proxy) = &proxy {
         context.output.note("");
@@ -243,7 +265,13 @@ async fn session(
     Ok(code(status))
 }
 
-fn announce(context: &Context, dir: &Path, testnet: &Testnet, quorums: quorate_types::Quorums) {
+fn announce(
+    context: &Context,
+    dir: &Path,
+    testnet: &Testnet,
+    quorums: quorate_types::Quorums,
+    is_private: bool,
+) {
     let output = context.output;
     let replicas: Vec<String> = testnet
         .node
@@ -264,7 +292,11 @@ fn announce(context: &Context, dir: &Path, testnet: &Testnet, quorums: quorate_t
     output.note(format!("  client API {}, or that of any other replica", testnet.node[0].api));
     output.note(format!("  metrics    http://{}/metrics", testnet.node[0].api));
     output.note(format!("  client key {}   {}", key.display(), crate::output::short(&public)));
-    output.note("  try        quorate kv put hello world          quorate testnet kill 0");
+    if is_private {
+        output.note(format!("  bob's key  {}", dir.join("keys/bob.pem").display()));
+    }
+    let put = format!("quorate kv put {}hello world", if is_private { "alice/" } else { "" });
+    output.note(format!("  try        {put:<36}quorate testnet kill 0"));
     output.note(format!("  stop       Ctrl-C (removes {})", dir.display()));
 }
 

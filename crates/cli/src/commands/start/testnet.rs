@@ -10,6 +10,7 @@ mod up;
 
 use crate::context::{Context, read_genesis};
 use crate::failure::{Failure, Result};
+use crate::founding;
 use crate::names::check_new;
 use crate::options::{NewLedger, duration, percent, replica};
 use crate::schema::{Hash, Schema};
@@ -17,8 +18,9 @@ use clap::{Args, Subcommand};
 use documents::{Created, Link, Replica, Status, TESTNET_CHAOS, TESTNET_NEW, TESTNET_STATUS};
 use quorate_testnet::control::{self, NodeState, Request, ask};
 use quorate_testnet::links::Rule;
-use quorate_testnet::{Error, Plan, Testnet, create, create_with_standby};
+use quorate_testnet::{Error, Plan, Testnet, create};
 use quorate_types::time::millis;
+use quorate_types::{Genesis, RegistryMode};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -178,6 +180,9 @@ pub(crate) struct NewTestnet {
     /// Blocks between checkpoints
     #[arg(long, hide = true, default_value_t = 128)]
     pub(crate) checkpoint_every: u64,
+    /// Write a genesis as releases up to 0.4.0 did, to test ledgers that were never raised
+    #[arg(long, hide = true)]
+    pub(crate) first_rules: bool,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -277,15 +282,21 @@ fn new(context: &Context, options: NewTestnet) -> Result {
         n: options.n,
         base_port: options.base_port,
         address: options.address,
-        registry: options.ledger.registry.into(),
+        registry: options.ledger.registry.or(RegistryMode::Closed),
         faults: options.ledger.faults,
         allow_crash_only: options.ledger.allow_crash_only || options.ledger.standby,
         operators: options.operators,
         checkpoint_every: options.checkpoint_every,
     };
     check_new(&plan.name)?;
-    let testnet =
-        if options.ledger.standby { create_with_standby(&dir, &plan) } else { create(&dir, &plan) }?;
+    let testnet = create(&dir, &plan, |genesis| {
+        let genesis = Genesis { standby: options.ledger.standby, ..genesis };
+        if options.first_rules {
+            genesis.with_first_rules()
+        } else {
+            genesis.with_changes(&founding::coord())
+        }
+    })?;
     let trust = read_genesis(&dir.join("genesis.toml"))?;
     let arithmetic = trust.members().quorums().explain();
     let document = TESTNET_NEW.of(&Created {

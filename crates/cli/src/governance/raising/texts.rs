@@ -124,7 +124,7 @@ pub(crate) fn unite(raises: Vec<Raise>, ledger: &LedgerId) -> Result<Given> {
             "the approval is not valid for this ledger",
             "its signature does not verify: it is for another ledger, or was changed on the way",
         )
-        .fix("compare the ledger's id with the sender (quorate genesis check), and ask for the file again"));
+        .fix("compare the ledger's id with the sender (quorate genesis hash), and ask for the file again"));
     };
     let differs =
         |other: &&RaiseTarget| (&other.application, other.until) != (&first.application, first.until);

@@ -40,7 +40,7 @@ pub(crate) struct SealedOn {
 }
 
 fn ledger_id(text: &str) -> Result<LedgerId, &'static str> {
-    text.parse().map_err(|_| "a ledger id has 64 hex digits; `quorate genesis check FILE` prints it")
+    text.parse().map_err(|_| "a ledger id has 64 hex digits; `quorate genesis hash FILE` prints it")
 }
 
 impl Open {

@@ -54,6 +54,10 @@ pub(super) struct Described {
     client_keys: Vec<Owner>,
     operators: Vec<Owner>,
     app: String,
+    /// The version of the rules that the genesis names.
+    rules: u32,
+    /// The changes with which the ledger begins, in words.
+    changes: Vec<String>,
     /// The section `[params]` of the genesis file.
     parameters: BTreeMap<String, Parameter>,
     approvals: u16,
@@ -107,7 +111,7 @@ impl Described {
             f: quorums.faults(),
             quorum: quorums.strong(),
             crash_only: quorums.is_crash_only(),
-            standby: genesis.standby(),
+            standby: genesis.standby,
             arithmetic: quorums.explain(),
             members: genesis.members.iter().map(member).collect(),
             clients: listed_clients(genesis).len(),
@@ -117,6 +121,8 @@ impl Described {
             parameters: parameters(genesis).into_iter().map(|(key, value)| (key, parameter(value))).collect(),
             approvals: genesis.approvals,
             registry: genesis.registry.name(),
+            rules: genesis.rules,
+            changes: super::rights::texts(trust),
         }
     }
 }

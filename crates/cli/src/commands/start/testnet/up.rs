@@ -3,7 +3,7 @@
 
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::setup::ready_with_coord;
+use crate::governance::setup::ready_and_raised;
 use crate::options::{duration, replica};
 use clap::Args;
 use quorate_testnet::control::{self, Request, ask};
@@ -31,7 +31,7 @@ pub(crate) struct UpTestnet {
     /// `testnet chaos` can disturb them
     #[arg(long)]
     pub(crate) links: bool,
-    /// Leave the terminal, and leave the rules and applications to the process that has started this one
+    /// Leave the terminal, and leave a raise of the application to the process that has started this one
     #[arg(long, hide = true)]
     pub(crate) supervise_only: bool,
 }
@@ -45,8 +45,10 @@ pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result 
         let _ = nix::unistd::setsid();
     }
     let testnet = Testnet::load(dir)?;
+    // Later, a replica may have good reasons not to vote, such as a new disk.
+    let is_new = !Testnet::node_dir(dir, 0).join("node.log").exists();
     if options.detach {
-        detached(context, dir, options)?;
+        detached(context, dir, options, is_new)?;
         context.output.note(addresses(dir, &testnet, &options.only));
         return Ok(());
     }
@@ -59,7 +61,7 @@ pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result 
         let sets_up = options.only.is_empty() && !options.supervise_only;
         tokio::spawn(async move {
             let ready = match sets_up {
-                true => ready_with_coord(output, &directory, limit).await,
+                true => ready_and_raised(output, &directory, limit, is_new).await,
                 false => ready(&directory, limit).await.map_err(Failure::from),
             };
             match ready {
@@ -86,7 +88,7 @@ fn runtime() -> tokio::runtime::Runtime {
 
 /// Starts a supervisor in the background, and waits until its replicas commit. The supervisor runs
 /// in its own Unix session (`setsid`), so it keeps running when the terminal is closed.
-fn detached(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
+fn detached(context: &Context, dir: &Path, options: &UpTestnet, is_new: bool) -> Result {
     if control::is_up(dir) {
         return Err(Failure::new(ErrorCode::StoreLocked)
             .what(format!("the testnet in {} is up already", dir.display()))
@@ -99,7 +101,7 @@ fn detached(context: &Context, dir: &Path, options: &UpTestnet) -> Result {
     // With `--only`, too few replicas may be running to form a quorum, so do not wait for a commit.
     let all = options.only.is_empty();
     if all {
-        runtime().block_on(ready_with_coord(context.output, dir, options.wait))?;
+        runtime().block_on(ready_and_raised(context.output, dir, options.wait, is_new))?;
     }
     let ended: Vec<String> = ask(dir, &Request::Status)?
         .nodes
