@@ -237,7 +237,7 @@ def test_old_nodes_do_not_count(call, ledger, member):
 
     two, three = in_parallel(attempt, (2, 3)).values()
     assert two.value == SHIPS
-    assert three.error == "Q0510" and "its version cannot sign answers: upgrade the node" in three.text, three
+    assert three.error == "Q0510" and "upgrade the node" in three.text, three
 
 
 def test_one_forging_stale_or_silent_gateway_stops_no_call(call, ledger, member, name):

@@ -8,7 +8,6 @@ from functools import cache
 from hashlib import sha256
 from queue import SimpleQueue
 
-import grpc
 import pytest
 import wasmtime
 from quorate_client import Acquire, Append, Cas, Key, Put
@@ -17,7 +16,7 @@ from quorate_client.wire import SERVICE
 
 from driver import COMMANDS, DRIVERS
 from forging import fit
-from gateway import OPTIONS, Gateways
+from gateway import Gateways, OldNodeError
 from ledger import HOST, PATIENCE_S, ROOT, digits, running, until
 from lies import COVERS, Lie, all_fields, lies_about, name_of, paths
 from truth import differences, unproven_fields
@@ -317,16 +316,13 @@ def test_lowered_marks_make_no_read_current(trial, client):
 
 
 @pytest.mark.parametrize("client", COMMANDS)
-def test_an_earlier_node_gives_an_error_for_the_keys_of_a_contract(trial, client):
-    """It does not know the field that names the list, so it answers as any node does to an empty request."""
-
-    def earlier(passing):
+def test_nodes_that_lack_a_method_must_be_upgraded(trial, client):
+    def lack_the_method(passing):
         if passing.method == "ReadList":
-            with grpc.insecure_channel(trial.ledger.nodes[0], OPTIONS) as channel:
-                channel.unary_unary(f"/{SERVICE.full_name}/ReadList")(b"")
+            raise OldNodeError
 
-    result = trial.run(client, "contract_keys", earlier)
-    assert result.error and "its version cannot list the keys of a contract" in result.text, result
+    result = trial.run(client, "contract_keys", lack_the_method)
+    assert result.error and "upgrade the node" in result.text, result
 
 
 def test_fitting_leaves_a_true_answer_as_it_is(trial):

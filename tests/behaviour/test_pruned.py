@@ -88,7 +88,7 @@ def test_a_history_gives_what_there_is_and_says_where_it_ends(sdk, ledger, dead_
 
 def test_a_history_finds_its_end_if_no_node_names_its_first_block(sdk, ledger, kept):
     with Gateways(ledger) as gateways, sdk.client(ledger, via=gateways.addresses[:3]) as client:
-        gateways.reword = lambda text, _: (re.sub(r"(has removed block \d+).*", r"\1", text), b"")
+        gateways.reword = lambda text, details: ("gone", details.replace(b"first_kept", b"first_left"))
         histories_end(sdk.name, client, kept)
 
 

@@ -8,12 +8,11 @@ from quorate_client import Append
 from gateway import Gateways
 from ledger import running, until
 
-WORDINGS = {
-    "other texts": lambda text, details: ("x" * len(text), details.replace(text.encode(), b"x" * len(text.encode()))),
-    "an old node": lambda text, _: (text, b""),
-    "broken details": lambda text, _: (text, b"\x1a\xff\xff"),
-}
 ORIGIN = {"height", "sender"}
+
+
+def other_words(text, details):
+    return "x" * len(text), details.replace(text.encode(), b"x" * len(text.encode()))
 
 
 @pytest.fixture(scope="module")
@@ -52,20 +51,18 @@ def marks(answer):
     return [set(entry.get("unproven", ())) & {"entry", *ORIGIN} for entry in entries]
 
 
-@pytest.mark.parametrize("wording", WORDINGS)
-def test_a_pruned_block_comes_with_the_first_kept_one(call, ledger, pruned, kept, wording):
+def test_a_pruned_block_comes_with_the_first_kept_one(call, ledger, pruned, kept):
     with Gateways(ledger, alike=True) as gateways:
-        gateways.reword = WORDINGS[wording]
+        gateways.reword = other_words
         for words in (("block", pruned), ("blocks", pruned, 1), ("watch", "small", pruned, 1)):
             answer = call(ledger, *words, via=gateways.addresses)
             assert (answer.error, answer.first_kept) == ("Q0509", kept), (words, answer)
         assert call(ledger, "entries", "cut", 0, via=gateways.addresses).error == "Q0509"
 
 
-@pytest.mark.parametrize("wording", WORDINGS)
-def test_a_missing_right_is_named(call, ledger, wording):
+def test_a_missing_right_is_named(call, ledger):
     with Gateways(ledger) as gateways:
-        gateways.reword = WORDINGS[wording]
+        gateways.reword = other_words
         for words in (
             ("get", "secret", "proven"),
             ("list", "secret"),
@@ -74,6 +71,15 @@ def test_a_missing_right_is_named(call, ledger, wording):
         ):
             answer = call(ledger, *words, via=gateways.addresses, key="narrow")
             assert answer.error == "Q0304" and re.search("read .*secret", answer.text), (words, answer)
+
+
+@pytest.mark.parametrize("details", [b"", b"\x1a\xff\xff"], ids=["no details", "broken details"])
+def test_a_bare_status_keeps_its_meaning(call, ledger, pruned, details):
+    """A load balancer may pass on no more than that."""
+    with Gateways(ledger, alike=True) as gateways:
+        gateways.reword = lambda *_: ("refused", details)
+        assert call(ledger, "get", "secret", "proven", via=gateways.addresses, key="narrow").error == "Q0304"
+        assert call(ledger, "blocks", pruned, 1, via=gateways.addresses).error == "Q0509"
 
 
 def test_entries_after_the_pruned_ones_are_proven(call, ledger):

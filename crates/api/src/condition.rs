@@ -61,66 +61,9 @@ impl v1::Alarm {
     }
 }
 
-/// The typed parts of a status.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Condition {
-    /// Why the node does not vote: one of [`why`].
-    pub why: String,
-    /// The node's warnings.
-    pub alarms: Vec<v1::Alarm>,
-}
-
-impl Condition {
-    /// Reads the status of a node of any release.
-    pub fn of(status: &v1::Status) -> Self {
-        if status.why_kind.is_empty() {
-            return of_old_node(status);
-        }
-        Self { why: status.why_kind.clone(), alarms: status.alarm_details.clone() }
-    }
-
+impl v1::Status {
     /// The first alarm of this `kind`.
-    pub fn alarm(self, kind: &str) -> Option<v1::Alarm> {
-        self.alarms.into_iter().find(|alarm| alarm.kind == kind)
-    }
-}
-
-/// Reads the sentences of released nodes, which send no kinds.
-fn of_old_node(status: &v1::Status) -> Condition {
-    const WHYS: [(&str, &str); 4] = [
-        ("waits for a member that has the state with which this ledger was reopened", why::LACKS_OPENING),
-        ("its data directory is not admitted to vote", why::NOT_ADMITTED),
-        ("votes with this store from block", why::ADMITTED),
-        ("Q0807", why::LOST_VOTES),
-    ];
-    const ALARMS: [(&str, &str); 8] = [
-        ("the disk is slow", alarm::SLOW_DISK),
-        ("there are two histories: its certified block ", alarm::FORK),
-        ("it has yet to execute the blocks that it has set aside: ", alarm::KEPT_AHEAD),
-        ("its history has a gap", alarm::HISTORY_GAP),
-        ("it cannot read the topic entries from before the reopening", alarm::OLD_ENTRIES_DAMAGED),
-        ("it lacks topic entries from before the reopening", alarm::OLD_ENTRIES_MISSING),
-        ("the primary's clock is ahead of this machine's", alarm::PRIMARY_CLOCK),
-        ("this machine's clock has made a leap that the standby's has not", alarm::CLOCK_LEAP),
-    ];
-    let typed = |text: &String| {
-        let (rest, kind) =
-            ALARMS.into_iter().find_map(|(words, kind)| Some((text.strip_prefix(words)?, kind)))?;
-        let mut found = v1::Alarm::new(kind, text.clone());
-        if kind == alarm::FORK {
-            let (height, peer) = rest.split_once(" differs from that of ")?;
-            (found.height, found.peer) = (height.parse().ok()?, peer.to_owned());
-        } else if kind == alarm::KEPT_AHEAD {
-            let (first, last) = rest.split_once(" to ")?;
-            (found.height, found.last_height) = (first.parse().ok()?, last.parse().ok()?);
-        }
-        Some(found)
-    };
-    let or_space = |text| typed(text).unwrap_or_else(|| v1::Alarm::new(alarm::DISK_SPACE, text.clone()));
-    let why = WHYS.into_iter().find(|(words, _)| status.why.starts_with(words));
-    Condition {
-        why: why.map_or(why::OTHER, |(_, kind)| kind).to_owned(),
-        alarms: status.alarms.iter().map(or_space).collect(),
+    pub fn alarm(&self, kind: &str) -> Option<&v1::Alarm> {
+        self.alarm_details.iter().find(|alarm| alarm.kind == kind)
     }
 }

@@ -10,7 +10,7 @@ use crate::options::{Follow, Global, KeyUse, NodeFile};
 use crate::output::Output;
 use crate::text_files;
 use quorate_client::relay::Relay;
-use quorate_client::{Builder, Client, ClientError, SessionError, SigningKey, TrustRoot};
+use quorate_client::{Builder, Client, ClientError, GatewayError, SessionError, SigningKey, TrustRoot};
 use quorate_crypto::read_passphrase;
 use quorate_node::config::environment;
 use quorate_node::{FileConfig, Keys, NodeError};
@@ -362,7 +362,7 @@ impl Context {
         endpoint: &str,
         trust: &TrustRoot,
         patience: Duration,
-    ) -> Result<Client, String> {
+    ) -> Result<Client, GatewayError> {
         let builder = Client::builder()
             .endpoints([endpoint])
             .follow_members(false)
@@ -374,11 +374,8 @@ impl Context {
             builder = builder.signer(key);
         }
         let client = builder.connect().await.map(|client| client.with_timeout(self.global.timeout));
-        client.map_err(|error| match error {
-            ClientError::Unreachable(why) => {
-                why.split_once(": ").map_or(&*why, |(_, cause)| cause).to_owned()
-            }
-            other => other.to_string(),
+        client.map_err(|error| {
+            error.failures().first().map_or_else(|| error.to_string().into(), |(_, why)| why.clone())
         })
     }
 

@@ -3,7 +3,6 @@
 
 mod denied_read;
 mod document;
-mod silence;
 mod testnet;
 mod tls;
 
@@ -14,13 +13,11 @@ use crate::escape::{escaped, harmless, shell_word};
 use crate::schema::{ALL_UNPROVEN, Hash};
 use denied_read::denied_read;
 use document::Failed;
-use quorate_client::{Cause, ClientError, Reason};
+use quorate_client::{ClientError, Failures, LinkFault, Reason};
 use quorate_crypto::KeyError;
 use quorate_node::NodeError;
 use quorate_node::config::ConfigError;
 use quorate_types::ErrorCode;
-pub(crate) use silence::is_silence;
-use silence::{has_stalled, lacks_addresses, was_closed};
 use std::net::SocketAddr;
 
 /// Why a command failed. Each error code has default texts for `what`, `why` and `fix`. The default
@@ -34,8 +31,8 @@ pub(crate) struct Failure {
     why: Option<String>,
     fix: Vec<String>,
     txid: Option<String>,
-    /// Why gateways have refused.
-    causes: Vec<Cause>,
+    /// The errors of the gateways that this failure rests on.
+    gateways: Box<Failures>,
     /// Overrides the exit code that belongs to `code`.
     exit: Option<u8>,
     is_unproven: bool,
@@ -54,7 +51,7 @@ impl Failure {
             why: None,
             fix: Vec::new(),
             txid: None,
-            causes: Vec::new(),
+            gateways: Box::default(),
             exit: None,
             is_unproven: false,
         }
@@ -128,17 +125,12 @@ impl Failure {
 
     /// Whether this failure is that no gateway answered, and none refused either.
     pub(crate) fn is_silence(&self) -> bool {
-        self.code == ErrorCode::Unreachable && self.why.as_deref().is_none_or(is_silence)
+        self.code == ErrorCode::Unreachable && (self.why.is_none() || self.gateways.is_silence())
     }
 
     /// Whether this failure is that no gateway's name could be looked up.
     pub(crate) fn lacks_addresses(&self) -> bool {
-        self.why.as_deref().is_some_and(lacks_addresses)
-    }
-
-    /// Whether a gateway has refused for `reason`.
-    pub(crate) fn has_reason(&self, reason: Reason) -> bool {
-        self.causes.iter().any(|cause| cause.reason == reason)
+        lacks_addresses(&self.gateways)
     }
 
     /// What happened, without the cause.
@@ -227,22 +219,21 @@ impl Failure {
     /// The failure as the user sees it on stderr.
     pub(crate) fn text(&self, as_json: bool) -> String {
         let (text, (what, why, fix)) = (self.code.text(), self.texts());
-        let (what, why) = (Cause::untagged(what), Cause::untagged(why));
         if as_json {
             let document = ERROR.of(&Failed {
                 code: text.code,
-                what,
-                why,
+                what: what.to_owned(),
+                why: why.to_owned(),
                 fix,
                 exit: self.exit(),
                 txid: self.txid.as_ref().map(Hash::of),
-                first_kept: self.causes.iter().filter_map(Cause::first_kept).min(),
+                first_kept: self.gateways.first_kept(),
                 unproven: self.is_unproven.then_some(ALL_UNPROVEN),
             });
             return escaped(&document.to_string());
         }
         let fixes: String = fix.iter().map(|fix| format!("\n  fix: {}", harmless(fix))).collect();
-        format!("error[{}]: {}\n  why: {}{fixes}", text.code, harmless(&what), harmless(&why))
+        format!("error[{}]: {}\n  why: {}{fixes}", text.code, harmless(what), harmless(why))
     }
 }
 
@@ -254,19 +245,21 @@ impl From<ClientError> for Failure {
                 .why(cause.to_string())
                 .only_fix(cause.fault.fix());
         }
+        let gateways =
+            Box::new(error.failures().iter().map(|(url, why)| Failures::of(url, why.clone())).collect());
         if let ClientError::MayNotRead(_) | ClientError::Unreachable(_) = &error
             && let Some(cause) = error.because(Reason::MissingRight)
         {
-            return Self { causes: error.causes(), ..denied_read(&cause) };
+            return Self { gateways, ..denied_read(&cause) };
         }
-        let failure = Self { causes: error.causes(), ..Self::new(error.code()) };
+        let failure = Self { gateways, ..Self::new(error.code()) };
         match error {
             ClientError::Key(error) => Self::from(error).recoded(failure.code),
             ClientError::NoTrustRoot | ClientError::NoEndpoint => failure,
             ClientError::Unreachable(why) if failure.code == ErrorCode::NotReady => {
                 failure.why(why).on_its_way()
             }
-            ClientError::Unreachable(why) if failure.has_reason(Reason::NotRegistered) => {
+            ClientError::Unreachable(why) if why.has_reason(Reason::NotRegistered) => {
                 failure.recoded(ErrorCode::MayNotRead).why(why)
             }
             ClientError::Unreachable(why) => failure.fix(unreachable_fix(&why)).why(why),
@@ -433,21 +426,28 @@ impl From<NodeError> for Failure {
     }
 }
 
-/// Suggests a fix for the case that no gateway answered. `why` contains the client's error
-/// messages.
-pub(crate) fn unreachable_fix(why: &str) -> &'static str {
-    tls_fix(why).unwrap_or(if Reason::WaitsToJoin.is_in(why) {
+/// Whether the name of no gateway in `why` could be looked up. That says nothing about the nodes.
+fn lacks_addresses(why: &Failures) -> bool {
+    why.all(|error| error.link == Some(LinkFault::NoAddress))
+}
+
+/// Suggests a fix for the case that no gateway answered.
+pub(crate) fn unreachable_fix(why: &Failures) -> &'static str {
+    let is_silent_with = |fault| why.is_silence() && why.errors().any(|error| error.link == Some(fault));
+    tls_fix(why).unwrap_or(if why.has_reason(Reason::Unsupported) {
+"upgrade the nodes to the version of this program; if they have it, check that the address leads to a node"
+} else if why.has_reason(Reason::WaitsToJoin) {
         "ask a member; to see what that node lacks, run on its machine: quorate node status --dir DIR"
     } else if lacks_addresses(why) {
         "check the host names, and that every name server of this machine answers; if one is slow, allow more \
          time: --timeout 30s"
-    } else if is_silence(why) && was_closed(why) {
+    } else if is_silent_with(LinkFault::Closed) {
         "if the port is forwarded, start the node behind it: quorate node run; otherwise check the address \
          and its scheme, http:// or https://"
-    } else if is_silence(why) && has_stalled(why) {
+    } else if is_silent_with(LinkFault::Stalled) {
         "a gateway has accepted the connection, but is overloaded or hangs: try again, ask another gateway, or \
          run: quorate why"
-    } else if is_silence(why) {
+    } else if why.is_silence() {
         "check the addresses, and start the replicas: quorate node run"
     } else {
         "something listens there, but turns this client away: check the address and its scheme, http:// or \
@@ -464,30 +464,42 @@ fn holder(protocol: &str, port: u16) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Cause, ClientError, Failure, Reason};
+    use super::{ClientError, Failure, Failures, Reason};
+    use quorate_client::{Cause, GatewayError};
     use std::io::{Error, ErrorKind};
+    use tonic::Status;
+
+    fn unreachable(statuses: impl IntoIterator<Item = Status>) -> Failure {
+        let url = "https://a:1";
+        let failed = |status| Failures::of(url, GatewayError::of_status(url, &status));
+        ClientError::Unreachable(statuses.into_iter().map(failed).collect()).into()
+    }
 
     #[test]
     fn the_advice_fits_the_reason_why_no_gateway_answered() {
-        let fix = |why: &str| Failure::from(ClientError::Unreachable(why.to_owned())).fix.join("\n");
-        assert!(fix("https://a:1: invalid peer certificate: UnknownIssuer").contains("--tls-trust"));
-        assert!(fix("https://a:1: invalid peer certificate: certificate expired: ...").contains("renew"));
-        assert!(fix("http://a:1: tcp connect error").contains("start the replicas"));
-        assert!(fix("http://a:1: tcp connect error: no answer").contains("start the replicas"));
-        assert!(fix("http://a:1: no answer; http://b:1: tcp connect error").contains("overloaded"));
-        assert!(fix("http://a:1: dns error; http://b:1: dns error").contains("name server"));
-        assert!(fix("http://a:1: dns error; http://b:1: tcp connect error").contains("start the replicas"));
+        let fix =
+            |whys: &[&str]| unreachable(whys.iter().map(|why| Status::unavailable(*why))).fix.join("\n");
+        assert!(fix(&["invalid peer certificate: UnknownIssuer"]).contains("--tls-trust"));
+        assert!(fix(&["invalid peer certificate: certificate expired: ..."]).contains("renew"));
+        assert!(fix(&["tcp connect error"]).contains("start the replicas"));
+        assert!(fix(&["tcp connect error: no answer"]).contains("start the replicas"));
+        assert!(fix(&["no answer", "tcp connect error"]).contains("overloaded"));
+        assert!(fix(&["dns error", "dns error"]).contains("name server"));
+        assert!(fix(&["dns error", "tcp connect error"]).contains("start the replicas"));
     }
 
     #[test]
     fn the_cause_decides_whatever_the_sentence() {
-        let json = |cause: Cause| Failure::from(ClientError::Unreachable(cause.tagged("?"))).text(true);
+        let json = |cause: Cause| {
+            unreachable([cause.into_status(tonic::Code::Unavailable, "?".to_owned())]).text(true)
+        };
         for (cause, expected) in [
             (Reason::BlockDamaged.into(), "Q0503"),
             (Reason::NotRegistered.into(), "Q0304"),
             (Reason::WaitsToJoin.into(), "ask a member"),
             (Reason::Stopping.into(), "start the replicas"),
-            (Reason::Busy.into(), r#""why":"?""#),
+            (Reason::Unsupported.into(), "upgrade the nodes"),
+            (Reason::Busy.into(), r#""why":"https://a:1: ?""#),
             (Cause::from(Reason::MissingRight).with("scope", Some("all")), "--all-apps"),
             (Cause::from(Reason::BlockPruned).with("first_kept", Some(9)), r#""first_kept":9"#),
         ] {

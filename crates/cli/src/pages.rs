@@ -115,8 +115,8 @@ where
             }
         };
         let mut page = std::mem::take((self.entries)(&mut answer));
-        // Older node versions do not report whether more entries exist, so an empty page marks the
-        // end of the list. If the node sends the same page twice, treat the second copy as an empty
+        // An empty page marks the end of the list, whatever the node claims.
+        // If the node sends the same page twice, treat the second copy as an empty
         // page. That happens if the list's only entry has an empty key. The client then asks for
         // the entries after the empty key, which the node takes to mean "start from the beginning".
         if page.last() == self.last.as_ref() {
@@ -144,7 +144,7 @@ pub(crate) async fn some_keys(
         }
         if scan.after.replace(read.answer.next) >= scan.after {
             let why = "it sends the same page again".to_owned();
-            return Err(ClientError::BadAnswer { endpoint: read.endpoint, why }.into());
+            return Err(ClientError::bad_answer(read.endpoint, why).into());
         }
     }
 }

@@ -418,7 +418,7 @@ async fn a_silent_gateway_does_not_delay_reads() {
 
 /// A gateway limits the number of concurrent calls on one connection. A client that waits for the
 /// outcomes of many transactions must not use up this limit, or its other calls would block. The
-/// gateway in this test allows 200 calls, as older node versions do.
+/// gateway in this test allows 200 calls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_wait_for_outcomes_do_not_hinder_others() {
     let ledger = DevLedger::start("kv", Vec::new()).unwrap();

@@ -2,6 +2,7 @@
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::failures::{Failures, GatewayError};
 use crate::gateways::{Api, Credentials, Dialer, Gateway, HANDSHAKE_TIMEOUT, Handshake, Known, Pool, Trust};
 use crate::read::{Freshness, read_keys};
 use crate::relay::Relay;
@@ -383,7 +384,7 @@ impl Builder {
     ///
     /// # Errors
     /// Says why the node gave none.
-    pub async fn ready_of(&self, address: &str) -> Result<v1::Ready, String> {
+    pub async fn ready_of(&self, address: &str) -> Result<v1::Ready, GatewayError> {
         let node = Gateway::new(address, &self.dialer(), &Credentials::default())
             .map_err(|error| error.to_string())?;
         let ask = |mut api: Api| async move { api.get_ready(v1::GetReadyRequest {}).await };
@@ -395,7 +396,7 @@ impl Builder {
     ///
     /// # Errors
     /// Says why the node gave none.
-    pub async fn status_of(&self, address: &str) -> Result<v1::Status, String> {
+    pub async fn status_of(&self, address: &str) -> Result<v1::Status, GatewayError> {
         let node = Gateway::new(address, &self.dialer(), &Credentials::default())
             .map_err(|error| error.to_string())?;
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
@@ -438,9 +439,9 @@ impl Builder {
             }
         }
         if whys.is_empty() {
-            whys.push("no endpoint was given".to_owned());
+            whys.push("no endpoint was given".into());
         }
-        Err(lie.unwrap_or_else(|| ClientError::Unreachable(whys.join("; "))))
+        Err(lie.unwrap_or_else(|| ClientError::Unreachable(whys.into_iter().collect())))
     }
 }
 
@@ -463,7 +464,7 @@ fn absolute(path: &Path) -> PathBuf {
 
 /// Fetches the genesis from `gateway`, and checks it against `hash`.
 async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, ClientError> {
-    let wrong = |why: String| ClientError::Unreachable(format!("{}: {why}", gateway.url));
+    let wrong = |why: GatewayError| ClientError::Unreachable(Failures::of(&gateway.url, why));
     // Send a small request first, to detect an unresponsive gateway quickly. The request for the
     // genesis needs a much longer timeout, since a genesis that lists many clients is large.
     let greet = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
@@ -477,9 +478,5 @@ async fn genesis_from(gateway: &Gateway, hash: LedgerId) -> Result<TrustRoot, Cl
         None => "its genesis cannot be read".to_owned(),
     };
     // A gateway that says that it serves another ledger has not lied.
-    Err(if claimed == hash.0 {
-        ClientError::BadAnswer { endpoint: gateway.url.clone(), why }
-    } else {
-        wrong(why)
-    })
+    Err(if claimed == hash.0 { ClientError::bad_answer(&gateway.url, why) } else { wrong(why.into()) })
 }

@@ -17,8 +17,8 @@ mod submissions;
 
 pub use access::governance;
 pub use access::{
-    Access, AccessProposal, AccessSettings, ChangeProposal, ClientKey, ClientRights, Evidence, Membership,
-    Newest, OperatorKey,
+    Access, AccessSettings, ChangeProposal, ClientKey, ClientRights, Evidence, Membership, Newest,
+    OperatorKey,
 };
 pub use contract::{Contract, QueryAnswer};
 pub use download::{Leaves, StateDownload};
@@ -27,6 +27,7 @@ pub use sealing::Recipient;
 pub use session_pool::SessionPool;
 
 use crate::error::ClientError;
+use crate::failures::{Failures, GatewayError};
 use crate::gateways::{Credentials, Pool};
 use crate::lease::Lines;
 use crate::link::NO_ANSWER;
@@ -135,7 +136,11 @@ impl Client {
         read: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
         let Some(timeout) = self.read_timeout else { return read.await };
-        let late = |_| ClientError::Unreachable(format!("there was {NO_ANSWER} within {timeout:?}"));
+        let late = |_| {
+            let silent = |url: String| Failures::of(&url, GatewayError::silent(NO_ANSWER));
+            let all: Failures = self.gateways().into_iter().map(silent).collect();
+            ClientError::Unreachable(all.worded(|_| format!("there was {NO_ANSWER} within {timeout:?}")))
+        };
         tokio::time::timeout(timeout, read).await.map_err(late)?
     }
 

@@ -3,9 +3,9 @@
 //! outcome into an error.
 
 use crate::checks::too_large;
+use crate::failures::{Failures, GatewayError};
 use crate::governance::ChangeError;
 use crate::lease::LeaseError;
-use crate::link::reason;
 use crate::read::NoAgreement;
 use crate::sealed::{DisclosureError, NoReader, ReaderFileError, SealError};
 use crate::session::SessionError;
@@ -19,6 +19,7 @@ use quorate_types::text_file::TextFileError;
 use quorate_types::{ErrorCode, LedgerId};
 use std::fmt;
 use std::io::ErrorKind;
+use tonic::Code;
 
 /// Any error from this crate. Useful in functions that apply `?` to calls with different error
 /// types.
@@ -107,8 +108,10 @@ impl fmt::Debug for Error {
 }
 
 /// Why a client could not connect, or why a call got no answer. As with [`Error`], `Debug` prints
-/// the same text as `Display`.
+/// the same text as `Display`. That text is for people: programs use the variant, [`ClientError::code`] and
+/// [`ClientError::failures`].
 #[derive(thiserror::Error)]
+#[non_exhaustive]
 pub enum ClientError {
     /// A file cannot be read, or an argument is invalid. For an invalid argument, the inner error's
     /// kind is [`ErrorKind::InvalidInput`], and the client has signed nothing.
@@ -138,10 +141,13 @@ pub enum ClientError {
     /// A session file cannot be used.
     #[error("{0}")]
     Session(#[from] SessionError),
-    /// No gateway answers, or none has a block yet ([`ClientError::is_on_its_way`]). The string gives the
-    /// cause of the failure for one or more gateways.
-    #[error("{}: {}", if awaits_block(.0) { "a block is on its way" } else { "no gateway answers" }, .0)]
-    Unreachable(String),
+    /// A signer outside the process has given no signature, so nothing was sent.
+    #[error("nothing was sent: {0}")]
+    Signer(#[from] SignError),
+    /// No gateway answers, none has a block yet ([`ClientError::is_on_its_way`]), or none knows the call
+    /// ([`Reason::Unsupported`]).
+    #[error("{}: {}", headline(.0), .0)]
+    Unreachable(Failures),
     /// The gateways serve another ledger.
     #[error("the gateways serve a ledger other than {expected}; {endpoint} serves {found}")]
     OtherLedger {
@@ -174,18 +180,23 @@ pub enum ClientError {
         endpoint: String,
         /// What is wrong with the gateway's answer.
         why: String,
+        /// The other gateways, if they say that they have pruned what this one has forged.
+        others: Failures,
     },
-    /// The ledger is private, and the client's key may not read it, or not this part of it. The text
-    /// is the gateway's, and names a missing right.
+    /// The ledger is private, and the client's key may not read it, or not this part of it. A cause
+    /// with [`Reason::MissingRight`] names the right that it lacks.
     #[error("{0}")]
-    MayNotRead(String),
+    MayNotRead(Failures),
     /// No gateway has a certified block that is new enough.
     #[error("no gateway has a certified block that is new enough: {0}")]
-    TooOld(String),
-    /// None of the gateways has the requested data. [`ClientError::is_pruned`] tells whether they
-    /// have removed it.
+    TooOld(Failures),
+    /// The gateways know of no such data.
     #[error("{0}")]
-    NotFound(String),
+    NotFound(Failures),
+    /// The call needs a block that the gateways have pruned, or that is older than their first one. See
+    /// [`ClientError::first_kept`].
+    #[error("the block was removed: {0}")]
+    Pruned(Failures),
     /// Too few members answered a linearizable read. The field is the quorum size.
     #[error("{}", not_current(*.0))]
     NotCurrent(usize),
@@ -204,10 +215,10 @@ impl fmt::Debug for ClientError {
     }
 }
 
-/// A variant of its own would break programs that match all variants.
-impl From<SignError> for ClientError {
-    fn from(error: SignError) -> Self {
-        Self::Io("nothing was sent".to_owned(), std::io::Error::other(error))
+/// Keeps the whole text of the error, and the errors of its gateways.
+impl From<ClientError> for Failures {
+    fn from(error: ClientError) -> Self {
+        error.of_gateways().cloned().unwrap_or_default().worded(|_| error.to_string())
     }
 }
 
@@ -236,92 +247,93 @@ fn not_current(quorum: usize) -> String {
 /// too large.
 pub(crate) const TRANSACTION: &str = "the transaction";
 
-/// How the text of [`ClientError::NotFound`] begins if the data was pruned. A variant of its own
-/// would break programs that match all variants.
-const PRUNED: &str = "the block was removed: ";
-
-/// Whether a gateway's `refusal` says that it has pruned a block, or given it up.
-pub(crate) fn says_pruned(refusal: &str) -> bool {
-    Cause::all_in(refusal).any(|cause| cause.reason.code() == ErrorCode::Pruned)
+fn headline(why: &Failures) -> &'static str {
+    if why.has_reason(Reason::BlockDamaged) {
+        "a block is on its way"
+    } else if why.all(|error| error.has_reason(Reason::Unsupported)) {
+        "no gateway knows this call, so upgrade the nodes"
+    } else {
+        "no gateway answers"
+    }
 }
 
-/// Whether a gateway's `refusal` says that it has yet to fetch a block.
-fn awaits_block(refusal: &str) -> bool {
-    Reason::BlockDamaged.is_in(refusal)
-}
-
-/// The first block that a gateway still has, if its `refusal` names one.
-pub(crate) fn first_kept(refusal: &str) -> Option<u64> {
-    Cause::all_in(refusal).filter_map(|cause| cause.first_kept()).min()
+/// Whether a gateway says that it has pruned a block, or given it up.
+pub(crate) fn says_pruned(cause: &Cause) -> bool {
+    cause.reason.code() == ErrorCode::Pruned
 }
 
 impl ClientError {
+    /// The error for the gateway at `endpoint`, whose answer does not verify.
+    pub fn bad_answer(endpoint: impl Into<String>, why: impl Into<String>) -> Self {
+        Self::BadAnswer { endpoint: endpoint.into(), why: why.into(), others: Failures::default() }
+    }
+
     /// The error for the `status` with which a call to the gateway at `url` has failed.
     pub(crate) fn of_status(url: &str, status: &tonic::Status) -> Self {
-        Self::of_refusal(url, status.code(), &reason(url, status))
+        Self::of_gateway(url, GatewayError::of_status(url, status))
     }
 
-    /// Like [`ClientError::of_status`], for a status that [`reason`] has described already.
-    pub(crate) fn of_refusal(url: &str, code: tonic::Code, why: &str) -> Self {
-        let why = format!("{url}: {why}");
-        match code {
-            tonic::Code::FailedPrecondition => Self::TooOld(why),
-            tonic::Code::NotFound => Self::lacking(why),
-            tonic::Code::OutOfRange if says_pruned(&why) => Self::pruned(&why),
-            tonic::Code::Unauthenticated => Self::MayNotRead(why),
-            _ => Self::Unreachable(why),
-        }
+    /// The error for a call that has failed at the gateway at `url`.
+    pub(crate) fn of_gateway(url: &str, error: GatewayError) -> Self {
+        let variant = match error.code {
+            Code::NotFound | Code::OutOfRange if error.cause.as_ref().is_some_and(says_pruned) => {
+                Self::Pruned
+            }
+            Code::NotFound => Self::NotFound,
+            Code::FailedPrecondition => Self::TooOld,
+            Code::Unauthenticated => Self::MayNotRead,
+            _ => Self::Unreachable,
+        };
+        variant(Failures::of(url, error))
     }
 
-    /// Why a signer outside the process has given no signature. Such an error is a [`ClientError::Io`], and
-    /// means that nothing was sent.
+    /// Why a signer outside the process has given no signature, if this is a [`ClientError::Signer`].
     pub fn sign_error(&self) -> Option<&SignError> {
-        let Self::Io(_, error) = self else { return None };
-        error.get_ref()?.downcast_ref()
+        if let Self::Signer(error) = self { Some(error) } else { None }
     }
 
-    /// Why gateways have refused the call, as they claim. Empty if none has answered.
-    pub fn causes(&self) -> Vec<Cause> {
+    fn of_gateways(&self) -> Option<&Failures> {
         match self {
             Self::Unreachable(why)
             | Self::MayNotRead(why)
             | Self::TooOld(why)
             | Self::NotFound(why)
-            | Self::BadAnswer { why, .. } => Cause::all_in(why).collect(),
-            _ => Vec::new(),
+            | Self::Pruned(why)
+            | Self::BadAnswer { others: why, .. } => Some(why),
+            _ => None,
         }
+    }
+
+    /// The address and the error of each gateway that this error rests on.
+    pub fn failures(&self) -> &[(String, GatewayError)] {
+        self.of_gateways().map_or(&[], Failures::gateways)
+    }
+
+    /// Why gateways have refused the call, as they claim. Empty if none has answered.
+    pub fn causes(&self) -> Vec<Cause> {
+        self.of_gateways().into_iter().flat_map(Failures::causes).cloned().collect()
     }
 
     /// The first of [`ClientError::causes`] that has this `reason`.
     pub fn because(&self, reason: Reason) -> Option<Cause> {
-        self.causes().into_iter().find(|cause| cause.reason == reason)
+        self.of_gateways()?.causes().find(|cause| cause.reason == reason).cloned()
     }
 
     /// If the call needs a pruned block, the first block that a gateway claims to have.
     pub fn first_kept(&self) -> Option<u64> {
-        self.causes().iter().filter_map(Cause::first_kept).min()
+        self.of_gateways()?.first_kept()
     }
 
-    pub(crate) fn pruned(why: &str) -> Self {
-        Self::NotFound(format!("{PRUNED}{why}"))
-    }
-
-    /// The error for a gateway's `refusal` to send something that it lacks.
-    pub(crate) fn lacking(refusal: String) -> Self {
-        if says_pruned(&refusal) { Self::pruned(&refusal) } else { Self::NotFound(refusal) }
-    }
-
-    /// Whether the call needs a block that the gateways have pruned, or that is older than their
-    /// first one. Such an error is a [`ClientError::NotFound`] with the code Q0509.
+    /// Whether this is a [`ClientError::Pruned`], which has the code Q0509.
     pub fn is_pruned(&self) -> bool {
-        matches!(self, Self::NotFound(why) if why.starts_with(PRUNED))
+        matches!(self, Self::Pruned(_))
     }
 
     /// Whether the call needs a block that a gateway has yet to fetch from its peers, and has waited for it
     /// in vain. Treat that as an outage, and ask again. Such an error is a [`ClientError::Unreachable`] with
     /// the code Q0503.
     pub fn is_on_its_way(&self) -> bool {
-        matches!(self, Self::Unreachable(why) if awaits_block(why))
+        matches!(self, Self::Unreachable(why) if why.has_reason(Reason::BlockDamaged))
     }
 
     /// The error for the gateway at `url`, which reports the ledger id `found`.
@@ -334,8 +346,8 @@ impl ClientError {
     /// that request fails, each caller needs its own copy of the error.
     pub(crate) fn for_shared_read(&self) -> Self {
         match self {
-            Self::BadAnswer { endpoint, why } => {
-                Self::BadAnswer { endpoint: endpoint.clone(), why: why.clone() }
+            Self::BadAnswer { endpoint, why, others } => {
+                Self::BadAnswer { endpoint: endpoint.clone(), why: why.clone(), others: others.clone() }
             }
             Self::OtherLedger { endpoint, found, expected } => Self::OtherLedger {
                 endpoint: endpoint.clone(),
@@ -345,21 +357,15 @@ impl ClientError {
             Self::MayNotRead(why) => Self::MayNotRead(why.clone()),
             Self::TooOld(why) => Self::TooOld(why.clone()),
             Self::NotFound(why) => Self::NotFound(why.clone()),
+            Self::Pruned(why) => Self::Pruned(why.clone()),
             Self::NotCurrent(quorum) => Self::NotCurrent(*quorum),
             Self::Unreachable(why) => Self::Unreachable(why.clone()),
-            other => Self::Unreachable(other.to_string()),
+            other => Self::Unreachable(other.to_string().into()),
         }
     }
 
     /// The error code that explains this error.
     pub fn code(&self) -> ErrorCode {
-        if let Some(SignError { fault, .. }) = self.sign_error() {
-            return if matches!(fault, SignFault::TooLong { .. }) {
-                ErrorCode::TooLarge
-            } else {
-                ErrorCode::BadKey
-            };
-        }
         match self {
             Self::Io(_, error) if error.kind() == ErrorKind::InvalidInput => ErrorCode::LimitExceeded,
             Self::Io(..) | Self::Session(SessionError::Io(..)) => ErrorCode::Io,
@@ -368,7 +374,8 @@ impl ClientError {
             Self::NoTrustRoot => ErrorCode::NoTrustRoot,
             Self::NoEndpoint => ErrorCode::NoEndpoint,
             Self::Key(KeyError::Permissions(..)) => ErrorCode::Permissions,
-            Self::NoKey | Self::Key(_) => ErrorCode::BadKey,
+            Self::Signer(SignError { fault: SignFault::TooLong { .. }, .. }) => ErrorCode::TooLarge,
+            Self::NoKey | Self::Key(_) | Self::Signer(_) => ErrorCode::BadKey,
             Self::Unreachable(_) if self.is_on_its_way() => ErrorCode::NotReady,
             Self::Unreachable(_) | Self::Closed => ErrorCode::Unreachable,
             Self::OtherLedger { .. } => ErrorCode::WrongLedger,
@@ -378,7 +385,7 @@ impl ClientError {
             Self::BadAnswer { .. } => ErrorCode::AnswerInvalid,
             Self::TooOld(_) | Self::NotCurrent(_) => ErrorCode::TooOld,
             Self::MayNotRead(_) => ErrorCode::MayNotRead,
-            Self::NotFound(_) if self.is_pruned() => ErrorCode::Pruned,
+            Self::Pruned(_) => ErrorCode::Pruned,
             Self::NotFound(_) => ErrorCode::NotFound,
             Self::NotExpired(_) => ErrorCode::Unknown,
         }

@@ -16,7 +16,6 @@ mod opening;
 mod pool;
 mod trust;
 
-pub(crate) use crate::link::reason;
 pub(crate) use addresses::{Addresses, keeps_tls};
 pub(crate) use auth::{Api, Credentials, Header};
 pub(crate) use awaiting::{Lacking, Wait, may_come};

@@ -39,13 +39,6 @@ use waiting::{MIN_POLL_INTERVAL, POLL_INTERVAL, until_free};
 pub const RENEWALS: u32 = 6;
 const UNANSWERED: &str = "no renewal got an outcome in time";
 
-/// The old name of [`HeldLease`].
-#[deprecated(note = "renamed to `HeldLease`")]
-pub type Held = HeldLease;
-/// The old name of [`LeaseGuard`].
-#[deprecated(note = "renamed to `LeaseGuard`")]
-pub type Kept = LeaseGuard;
-
 /// Why a lease operation could not determine who holds the lease. `Debug` gives the same text as
 /// `Display`.
 #[derive(thiserror::Error)]

@@ -91,6 +91,7 @@ mod builder;
 mod checks;
 mod client;
 mod error;
+mod failures;
 mod gateways;
 mod history;
 mod kv;
@@ -113,14 +114,15 @@ pub mod sealed {
 pub use builder::Builder;
 pub use client::governance;
 pub use client::{
-    Access, AccessProposal, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Contract,
-    Evidence, Leaves, Membership, Newest, OperatorKey, QueryAnswer, SessionPool, StateDownload,
+    Access, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Contract, Evidence, Leaves,
+    Membership, Newest, OperatorKey, QueryAnswer, SessionPool, StateDownload,
 };
 pub use error::{ClientError, Error};
+pub use failures::{Failures, GatewayError};
 pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
 pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
-pub use link::{LinkFault, NO_ADDRESS, NO_ANSWER};
+pub use link::LinkFault;
 pub use read::{
     AgreedAnswer, AgreedEntry, AgreedListing, AgreedPager, AppEntry, AppKeys, AppListing, Appended,
     BlockChanges, Blocks, Call, Calls, Change, Changes, ExpiryGap, Freshness, Guarantee, KeyValue,
@@ -150,22 +152,12 @@ pub use quorate_types::text_file::TextFileError;
 pub use quorate_types::{
     AccessChange, AccessRequest, Approval, BlockCertificate, CertificateKind, Digest, Epoch, ErrorCode,
     FailReason, Genesis, Handover, Header, KeyRecord, Lease, LedgerId, LedgerTime, MemberSet, Members,
-    NamedKey, Number, Operation, OperationOutput, Operations, Parameters, PendingAccess, PublicKey,
-    RaiseTarget, Refusal, RegistryMode, ReplicaId, Seq, SessionId, SessionLeaf, Signature, SignedTransaction,
-    StateKey, StateLeaves, StateParts, TopicLeaf, Transaction, TransactionId, TransactionResult,
-    ViewTimeouts, VoidReason,
+    NamedKey, Number, Operation, OperationOutput, Operations, Parameters, PublicKey, RaiseTarget, Refusal,
+    RegistryMode, ReplicaId, Seq, SessionId, SessionLeaf, Signature, SignedTransaction, StateKey,
+    StateLeaves, StateParts, TopicLeaf, Transaction, TransactionId, TransactionResult, ViewTimeouts,
+    VoidReason,
 };
 pub use quorate_types::{contracts, roles};
-
-/// The old name of [`ProvenOutcome`].
-#[deprecated(note = "renamed to `ProvenOutcome`")]
-pub type Done = ProvenOutcome;
-/// The old name of [`VerifiedBlock`].
-#[deprecated(note = "renamed to `VerifiedBlock`")]
-pub type FoundBlock = VerifiedBlock;
-/// The old name of [`Freshness`].
-#[deprecated(note = "renamed to `Freshness`")]
-pub type NewEnough = Freshness;
 
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)

@@ -1,28 +1,19 @@
 //! Says why a gateway gave no answer.
 
-use quorate_api::{Cause, Reason};
 use std::error::Error;
 
 /// The words in every error for a gateway that stays silent.
-pub const NO_ANSWER: &str = "no answer";
+pub(crate) const NO_ANSWER: &str = "no answer";
 
 /// The words in every error for a gateway whose name the client could not look up.
-pub const NO_ADDRESS: &str = "dns error";
+pub(crate) const NO_ADDRESS: &str = "dns error";
 
 /// The error of a client without TLS whose gateway answers with TLS.
 pub(crate) const USES_TLS: &str = "it answers with a TLS alert";
 
-/// Says why a request to the gateway at `url` failed, and tags the text with the gateway's [`Cause`].
-pub(crate) fn reason(url: &str, status: &tonic::Status) -> String {
-    match Cause::of(status) {
-        Some(cause) => cause.tagged(status.message()),
-        None => Cause::defused(&described(url, status)),
-    }
-}
-
 /// Describes why a request to the gateway at `url` failed. The text includes the errors that caused
 /// `status`, because the status message alone does not say why a connection broke.
-fn described(url: &str, status: &tonic::Status) -> String {
+pub(crate) fn described(url: &str, status: &tonic::Status) -> String {
     if status.source().is_some_and(|cause| cause.is::<tonic::Status>()) {
         // The connection has described this failure already.
         return status.message().to_owned();
@@ -55,8 +46,12 @@ pub(crate) fn explained(url: &str, text: String) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LinkFault {
-    /// Nothing answers, or the node is stopping.
+    /// Nothing answers.
     Silent,
+    /// The gateway's name could not be looked up.
+    NoAddress,
+    /// The connection is open, but a call gets no answer.
+    Stalled,
     /// The connection ends without an answer, as when a port forwarder's node is down.
     Closed,
     /// The client does not trust the authority of the gateway's certificate.
@@ -111,25 +106,22 @@ const PLAIN: [(LinkFault, &str); 15] = [
     (LinkFault::Closed, "os error 10053"),
     (LinkFault::Closed, "os error 10054"),
     (LinkFault::Silent, "tcp connect error"),
-    (LinkFault::Silent, NO_ADDRESS),
+    (LinkFault::NoAddress, NO_ADDRESS),
     (LinkFault::Silent, "timed out"),
     (LinkFault::Silent, "deadline has elapsed"),
     (LinkFault::Silent, "timeout expired"),
 ];
 
 impl LinkFault {
-    /// The fault of each gateway that `error`, a text from the client, quotes. `None` stands for a gateway
-    /// that has answered, or whose fault is unknown.
-    pub fn all_in(error: &str) -> impl Iterator<Item = Option<Self>> {
-        error.split("; http").map(|one| {
-            if let Some(cause) = Cause::all_in(one).next() {
-                return (cause.reason == Reason::Stopping).then_some(Self::Silent);
-            }
-            let (lower, hinted) =
-                (one.to_lowercase(), HINTS.into_iter().find(|(_, hint)| one.contains(hint)));
-            let found = hinted.or_else(|| PLAIN.into_iter().find(|(_, words)| lower.contains(words)));
-            found.map(|(fault, _)| fault).or(one.contains(NO_ANSWER).then_some(Self::Silent))
-        })
+    /// Classifies the `error` of one connection. The libraries below the client give it only as a text.
+    pub(crate) fn of(error: &str) -> Option<Self> {
+        if error == NO_ANSWER {
+            return Some(Self::Stalled);
+        }
+        let (lower, hinted) =
+            (error.to_lowercase(), HINTS.into_iter().find(|(_, hint)| error.contains(hint)));
+        let found = hinted.or_else(|| PLAIN.into_iter().find(|(_, words)| lower.contains(words)));
+        found.map(|(fault, _)| fault).or(error.contains(NO_ANSWER).then_some(Self::Silent))
     }
 
     fn hint(self) -> Option<&'static str> {
@@ -160,17 +152,17 @@ fn hint(has_tls: bool, text: &str) -> Option<LinkFault> {
 
 #[cfg(test)]
 mod tests {
-    use super::reason;
+    use super::described;
 
     #[test]
     fn errors_of_the_tls_library_are_explained() {
-        let of = |text: &str| reason("https://a:1", &tonic::Status::unavailable(text));
+        let of = |text: &str| described("https://a:1", &tonic::Status::unavailable(text));
         let authority = of("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))");
         assert!(authority.starts_with("the gateway's certificate is marked"), "{authority}");
         assert!(of("received fatal alert: CertificateRequired").contains("demands a client certificate"));
         assert!(of("stream closed because of a broken pipe").contains("may demand a client certificate"));
         assert_eq!(of("tcp connect error"), "tcp connect error");
         let plain = tonic::Status::unavailable("connection error detected: frame with invalid size");
-        assert!(reason("http://a:1", &plain).contains("write https://"));
+        assert!(described("http://a:1", &plain).contains("write https://"));
     }
 }

@@ -5,9 +5,9 @@
 
 use crate::error::ClientError;
 use crate::gateways::{
-    Addresses, Clock, Credentials, Dialer, Follower, Gateway, Known, Trust, keeps_tls, needs_token, reason,
+    Addresses, Clock, Credentials, Dialer, Follower, Gateway, Known, Trust, keeps_tls, needs_token,
 };
-use crate::link::NO_ANSWER;
+use crate::link::{NO_ANSWER, described};
 use bytes::{Buf, BufMut, Bytes};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use quorate_api::Cause;
@@ -141,11 +141,6 @@ impl Route {
         &self.0.url
     }
 
-    /// The text that a client has for `status`, an error of this route. It is tagged with the [`Cause`].
-    pub fn describe(&self, status: &Status) -> String {
-        reason(self.url(), status)
-    }
-
     /// Calls `method`, such as `GetStatus`, with an encoded request, and returns the encoded answer.
     ///
     /// # Errors
@@ -218,7 +213,7 @@ fn bare(url: &str, status: &Status) -> Status {
     let short = |text: &str| String::from_iter(text.chars().take(MAX_MESSAGE_CHARS));
     match Cause::of(status) {
         Some(cause) => cause.into_status(code, short(status.message())),
-        None => Status::new(code, short(&reason(url, status))),
+        None => Status::new(code, short(&described(url, status))),
     }
 }
 

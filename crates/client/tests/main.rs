@@ -1,4 +1,3 @@
 //! Tests the client's public names.
 
 mod exports;
-mod old_names;

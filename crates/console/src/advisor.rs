@@ -1,7 +1,7 @@
 //! What the console asks of the program that starts it. The console collects the gateways' reports.
 //! The program says what they mean, so that the page and the commands give the same advice.
 
-use quorate_client::v1;
+use quorate_client::{GatewayError, v1};
 use quorate_proof::TrustRoot;
 use quorate_testnet::NodeAddress;
 use quorate_testnet::control::NodeState;
@@ -18,9 +18,6 @@ pub trait Advisor: Send + Sync {
     /// Called several times a second while a page is open. Returns the document `quorate.why.v1`, or
     /// `None` if it is too early to judge. `add` makes the console poll a further address.
     fn diagnose(&self, observation: &Observation, add: &dyn Fn(&str)) -> Option<Value>;
-
-    /// Whether the error of a call says that nothing answered, as opposed to a refusal.
-    fn is_silence(&self, error: &str) -> bool;
 
     /// What happened, why, and how to fix it.
     fn explain(&self, error: quorate_testnet::Error) -> [String; 3];
@@ -57,9 +54,9 @@ pub struct Polled {
     pub url: String,
     /// The member at this address. The gateway's own word does not count.
     pub name: Option<String>,
-    pub answer: Result<v1::Waits, String>,
+    pub answer: Result<v1::Waits, GatewayError>,
     /// Why the answer has only the public status.
-    pub withheld: Option<String>,
+    pub withheld: Option<GatewayError>,
     /// Whether the ledger has proven that no member is at this address any more.
     pub is_abandoned: bool,
 }

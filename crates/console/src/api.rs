@@ -92,7 +92,7 @@ fn identity(heard: &Heard) -> Value {
 fn report(heard: &Heard, after: u64) -> Value {
     let mut report = identity(heard);
     report["silent_ms"] = json!(heard.silent_since.map(|since| millis(since.elapsed())));
-    report["error"] = json!(heard.false_name().or_else(|| heard.error.clone()));
+    report["error"] = json!(heard.false_name().or_else(|| heard.error.clone().map(String::from)));
     report["is_stranger"] = json!(heard.is_stranger);
     report["age_ms"] = json!(heard.waits.as_ref().map(|(at, _)| millis(at.elapsed())));
     report["waits"] = json!(heard.waits.as_ref().map(|(_, waits)| encoded(waits)));

@@ -5,7 +5,7 @@ use crate::controls::Controls;
 use crate::demand::Demand;
 use crate::events::Events;
 use quorate_client::relay::{Following, Relay, Route};
-use quorate_client::{ClientError, v1};
+use quorate_client::{ClientError, GatewayError, v1};
 use quorate_testnet::is_same_address;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -42,7 +42,7 @@ pub(crate) struct Heard {
     /// Since when the gateway has given no status of this ledger.
     pub(crate) silent_since: Option<Instant>,
     /// Why the latest poll brought nothing, or only the public status.
-    pub(crate) error: Option<String>,
+    pub(crate) error: Option<GatewayError>,
     /// Whether the last status was of another ledger.
     pub(crate) is_stranger: bool,
     /// The last report, and when it arrived.

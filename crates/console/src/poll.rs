@@ -3,9 +3,8 @@
 
 use crate::cluster::{Cluster, Gateway};
 use crate::demand::POLL_INTERVAL;
-use crate::events::Events;
 use prost::Message;
-use quorate_client::{ClientError, NO_ANSWER, v1};
+use quorate_client::{ClientError, GatewayError, v1};
 use quorate_types::LedgerId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +37,7 @@ pub(crate) fn add(cluster: &Arc<Cluster>, address: &str) -> Result<(), ClientErr
 struct Report {
     waits: v1::Waits,
     /// Why `waits` has only the public status.
-    withheld: Option<String>,
+    withheld: Option<GatewayError>,
     activity: Result<v1::Activity, tonic::Status>,
 }
 
@@ -48,7 +47,7 @@ async fn follow_reports(cluster: Arc<Cluster>, gateway: Gateway) {
         cluster.demand.wait().await;
         let asked = Instant::now();
         let mut poll = std::pin::pin!(poll(&cluster, &gateway));
-        let overdue = || format!("{NO_ANSWER} within {SILENT_AFTER:?}");
+        let overdue = || GatewayError::silent(format!("no answer within {SILENT_AFTER:?}"));
         let report = match timeout(patience, &mut poll).await {
             Ok(report) => report,
             Err(_) => {
@@ -68,8 +67,8 @@ async fn follow_reports(cluster: Arc<Cluster>, gateway: Gateway) {
     }
 }
 
-fn record_failure(cluster: &Cluster, gateway: &Gateway, asked: Instant, why: String) {
-    gateway.silence.send_replace(cluster.advisor.is_silence(&why).then(|| (Instant::now(), why.clone())));
+fn record_failure(cluster: &Cluster, gateway: &Gateway, asked: Instant, why: GatewayError) {
+    gateway.silence.send_replace(why.is_silence().then(|| (Instant::now(), why.to_string())));
     cluster.record(gateway, |heard, _| {
         heard.silent_since.get_or_insert(asked);
         heard.error = Some(why);
@@ -83,20 +82,18 @@ fn record_report(cluster: &Cluster, gateway: &Gateway, report: Report) {
         let before = heard.waits.replace((Instant::now(), report.waits));
         match report.activity {
             Ok(activity) => heard.events.add(activity, cursor),
-            // Nodes of earlier versions lack the method.
-            Err(status) if status.code() == tonic::Code::Unimplemented => heard.events = Events::default(),
             Err(_) => heard.events.advance(before.map_or(Duration::ZERO, |(at, _)| at.elapsed())),
         }
     });
 }
 
-async fn poll(cluster: &Cluster, gateway: &Gateway) -> Result<Report, String> {
+async fn poll(cluster: &Cluster, gateway: &Gateway) -> Result<Report, GatewayError> {
     if cluster.is_abandoned(gateway.route.url()) {
         // Whoever has the address now must get no access token. Silence also ends the page's calls.
-        return Err(format!("{NO_ANSWER} is expected, since no member has this address any more"));
+        return Err(GatewayError::silent("no answer is expected, since no member has this address any more"));
     }
     let position = cluster.lock().heard[gateway.index].events.position();
-    let (waits, activity) = tokio::join!(waits(cluster, gateway), activity(gateway, position));
+    let (waits, activity) = tokio::join!(waits(gateway), activity(gateway, position));
     let (waits, withheld) = waits?;
     let ledger = cluster.relay.trust().ledger();
     let is_stranger = waits.status.as_ref().is_some_and(|status| status.ledger_id != ledger.0);
@@ -105,20 +102,20 @@ async fn poll(cluster: &Cluster, gateway: &Gateway) -> Result<Report, String> {
 }
 
 /// Falls back on the public status, and then also says why.
-async fn waits(cluster: &Cluster, gateway: &Gateway) -> Result<(v1::Waits, Option<String>), String> {
-    let text = |status: tonic::Status| gateway.route.describe(&status);
+async fn waits(gateway: &Gateway) -> Result<(v1::Waits, Option<GatewayError>), GatewayError> {
+    let error = |status: tonic::Status| GatewayError::of_status(gateway.route.url(), &status);
     let once = || ask(gateway, "GetWaits", v1::GetWaitsRequest {}, MAX_REPORT_BYTES);
     let answer = match once().await {
         // A node closes all connections at the end of an epoch.
         Err(status) if status.code() == tonic::Code::Unavailable => once().await,
         answer => answer,
     };
-    match answer.map_err(text) {
+    match answer.map_err(error) {
         Ok(waits) => Ok((waits, None)),
-        Err(why) if cluster.advisor.is_silence(&why) => Err(why),
+        Err(why) if why.is_silence() => Err(why),
         Err(why) => {
             let status = ask(gateway, "GetStatus", v1::GetStatusRequest {}, MAX_REPORT_BYTES).await;
-            Ok((v1::Waits { status: Some(status.map_err(text)?), ..Default::default() }, Some(why)))
+            Ok((v1::Waits { status: Some(status.map_err(error)?), ..Default::default() }, Some(why)))
         }
     }
 }

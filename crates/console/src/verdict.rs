@@ -4,7 +4,7 @@
 use crate::advisor::{Observation, Polled};
 use crate::cluster::{Cluster, Heard};
 use crate::poll;
-use quorate_client::{NO_ANSWER, v1};
+use quorate_client::{GatewayError, v1};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -52,20 +52,20 @@ fn observe(cluster: &Cluster) -> Observation {
 }
 
 /// The latest answer of `one` of the gateways, unless it is from before `since`.
-fn answer(one: &Heard, heard: &[Heard], since: Instant) -> Result<v1::Waits, String> {
+fn answer(one: &Heard, heard: &[Heard], since: Instant) -> Result<v1::Waits, GatewayError> {
     if one.polled < Some(since) {
-        return Err(format!("{NO_ANSWER} yet"));
+        return Err(GatewayError::silent("no answer yet"));
     }
     let (Some(status), Some((_, waits))) = (one.status(), &one.waits) else {
-        return Err(one.error.clone().unwrap_or_default());
+        return Err(one.error.clone().unwrap_or_else(|| "".into()));
     };
     if let Some(why) = one.false_name() {
-        return Err(why);
+        return Err(why.into());
     }
     // The gateway at an unknown address may be any member, but not one that answers at its own.
     let is_owner = |other: &Heard| other.name.as_ref() == Some(&status.node) && other.status().is_some();
     if one.name.is_none() && heard.iter().any(is_owner) {
-        return Err("it claims the name of a member that answers at another address".to_owned());
+        return Err("it claims the name of a member that answers at another address".into());
     }
     Ok(waits.clone())
 }

@@ -49,7 +49,7 @@ impl Partners {
 
     async fn change(&self, changes: Vec<LedgerChange>) {
         let access = self.clients["operator"].access();
-        let done = access.propose_changes(changes).await.unwrap().committed().unwrap();
+        let done = access.propose(changes).await.unwrap().committed().unwrap();
         assert_eq!(access.settle(done.verified.height.get()).await, [""; 0]);
     }
 
@@ -103,7 +103,7 @@ fn is_allowed(client: &str, verb: &str, name: &str) -> bool {
 }
 
 fn is_forbidden<T>(read: Result<T, ClientError>) -> bool {
-    matches!(read, Err(ClientError::MayNotRead(why)) if why.contains("roles lack the right to"))
+    matches!(read, Err(ClientError::MayNotRead(why)) if why.has_reason(quorate_client::Reason::MissingRight))
 }
 
 #[test]
@@ -275,21 +275,23 @@ async fn a12_roles_outlast_a_rotation_and_proposals_show_new_changes() {
     let holders = access.holders("acme").await.unwrap();
     assert_eq!(Vec::from_iter(holders.iter().map(|held| (held.key, &*held.name))), [(first, "acme")]);
 
-    let again = access.propose_changes(vec![LedgerChange::AddApplication("kv".into())]).await.unwrap();
-    assert_eq!(again.done().unwrap().role_refusal(), Some(RoleRefusal::ApplicationExists));
+    let again = access.propose(vec![LedgerChange::AddApplication("kv".into())]).await.unwrap();
+    assert_eq!(
+        again.done().unwrap().refusal(),
+        Some(quorate_client::Refusal::Role(RoleRefusal::ApplicationExists))
+    );
     assert!(again.to_string().contains("already has an application"), "{again}");
-    let huge = access.propose_changes(vec![LedgerChange::AddApplication("a".repeat(70_000))]).await;
+    let huge = access.propose(vec![LedgerChange::AddApplication("a".repeat(70_000))]).await;
     assert!(matches!(huge, Err(ClientError::TooLarge { .. })));
     assert!(access.role("").await.is_err() && access.holders(&"a".repeat(65)).await.is_err());
 
     let operator = NamedKey { name: "second".into(), key: Ed25519Signer::generate().public_key() };
-    let two = [AccessChange::AddOperator { operator, spare_of: None }, AccessChange::SetApprovals(2)];
-    partners.change(two.map(LedgerChange::from).into()).await;
+    partners.change(vec![AccessChange::AddOperator { operator, spare_of: None }.into()]).await;
+    assert_eq!(access.settings().await.unwrap().approvals, 2, "the approvals grow with the operators");
     let changes = vec![LedgerChange::TakeRole { role: "acme".into(), client: first }];
-    let new = access.propose_changes(changes.clone()).await.unwrap().committed().unwrap().verified;
+    let new = access.propose(changes.clone()).await.unwrap().committed().unwrap().verified;
     let old = access.propose(vec![AccessChange::SetApprovals(1)]).await.unwrap().committed().unwrap();
-    assert_eq!(access.change_proposal(new.id, new.height.get()).await.unwrap().unwrap().changes, changes);
-    assert_eq!(access.change_proposals().await.unwrap().len(), 2);
-    let listed = access.proposals().await.unwrap();
-    assert_eq!(Vec::from_iter(listed.iter().map(|proposal| proposal.id)), [old.verified.id]);
+    assert_eq!(access.proposal(new.id, new.height.get()).await.unwrap().unwrap().changes, changes);
+    let listed = Vec::from_iter(access.proposals().await.unwrap().iter().map(|proposal| proposal.id));
+    assert!(listed.len() == 2 && listed.contains(&new.id) && listed.contains(&old.verified.id));
 }

@@ -39,7 +39,7 @@ pub use api::certificate::certificate_warning;
 pub use api::chain::certificate_expiry_ms;
 pub use api::errors::WAITS_TO_JOIN;
 pub use api::server_tls::ServerTls;
-pub use api::status::{LACKS_OPENING, NOT_ADMITTED, VOTES_FROM};
+pub use api::status::{LACKS_OPENING, NOT_ADMITTED};
 pub use api::waiting::waiting_at;
 pub use config::FileConfig;
 pub use diagnostics::logging::{Prioritised, for_journal, init_logging, init_logging_with_colour};

@@ -40,7 +40,3 @@ pub use state::{ProvenLeaf, ProvenState, StateError};
 pub use state_file::{StateProof, Subject};
 pub use trust::{CertificateError, HandoverError, TrustError, TrustRoot};
 pub use trust_file::TrustFileError;
-
-/// The old name of [`ReadIndex`].
-#[deprecated(note = "renamed to `ReadIndex`")]
-pub type Barrier = ReadIndex;

@@ -12,7 +12,6 @@
 //! The limits on the execution of transactions are in [`crate::rules`]. This file repeats some
 //! execution limits as constants, so that clients can check their input before they sign it.
 
-use crate::rules;
 use std::ops::RangeInclusive;
 
 /// The longest view timeout that a ledger can have, in milliseconds (V6).
@@ -70,6 +69,8 @@ pub const MAX_PAGE_BYTES: usize = 3 * 1024 * 1024;
 pub const MAX_GENESIS_CLIENTS: usize = 100_000;
 /// The maximum number of operators in a genesis.
 pub const MAX_GENESIS_KEYS: usize = 10_000;
+/// The maximum size of the encoded changes in a genesis.
+pub const MAX_GENESIS_CHANGES_BYTES: usize = 256 * 1024;
 /// The maximum length of a ledger, member or client name, in bytes.
 pub const MAX_NAME_BYTES: usize = 64;
 /// The upper bound for the genesis parameter `session_window`. The limit keeps sessions small: each
@@ -106,44 +107,8 @@ pub const SUBMITS_IN_FLIGHT: usize = 1_024;
 /// How many recent blocks a replica keeps in memory, along with their certificates. The replica
 /// uses them to serve receipts and to help peers catch up.
 pub const RECENT_BLOCKS: usize = 512;
-/// The version of the genesis format. This version never changes, since it is hashed into the id of
-/// every existing ledger.
-pub const GENESIS_FORMAT: u32 = 1;
-/// The version of a genesis that sets `standby` (P1). Programs that know no pairs refuse it.
-pub const STANDBY_GENESIS_FORMAT: u32 = 2;
 /// The version of the wire format between replicas. Replicas send it at the start of each
 /// connection.
 pub const PEER_FORMAT: u32 = 1;
-/// The format version that a data directory has when it is created. The version can rise later: see
-/// [`MARKED_STORE_FORMAT`].
-pub const STORE_FORMAT: u32 = 1;
-/// The format version of a data directory that contains marks. A mark records that the directory
-/// needs a certain version of the ledger's rules. A program that is too old to support those rules
-/// must not open the directory.
-pub const MARKED_STORE_FORMAT: u32 = 2;
-/// The format version of a data directory that stores the state in page files. This format also
-/// allows marks (see `MARKED_STORE_FORMAT`).
-pub const PAGED_STORE_FORMAT: u32 = 3;
-/// The format version of a data directory whose log has a salt. In all else it equals
-/// [`PAGED_STORE_FORMAT`].
-pub const SALTED_STORE_FORMAT: u32 = 4;
-/// The format version of a data directory whose log and block files may have quick checksums. In all else it
-/// equals [`SALTED_STORE_FORMAT`]. A node migrates its directory to this format at startup.
-pub const QUICK_STORE_FORMAT: u32 = 5;
-
-/// The maximum length of a key, in bytes.
-#[deprecated(note = "use `rules::newest().max_key_bytes`")]
-pub const MAX_KEY_BYTES: usize = rules::first().max_key_bytes;
-/// The maximum length of a topic's name, in bytes.
-#[deprecated(note = "use `rules::newest().max_topic_bytes`")]
-pub const MAX_TOPIC_BYTES: usize = rules::first().max_topic_bytes;
-/// The maximum length of a lease's name, in bytes.
-#[deprecated(note = "use `rules::newest().max_lease_name_bytes`")]
-pub const MAX_LEASE_BYTES: usize = rules::first().max_lease_name_bytes;
-/// The allowed range for a key's time to live, in milliseconds of ledger time.
-#[deprecated(note = "use `rules::newest().expire_ms`")]
-pub const EXPIRE_MS: RangeInclusive<u64> =
-    *rules::first().expire_ms.start()..=*rules::first().expire_ms.end();
-/// The maximum length of a member's address, in bytes.
-#[deprecated(note = "use `rules::newest().max_address_bytes`")]
-pub const MAX_ADDRESS_BYTES: usize = rules::first().max_address_bytes;
+/// The format of the data directories that this program writes. A node converts an older one at its start.
+pub const STORE_FORMAT: u32 = 5;

@@ -30,9 +30,9 @@ fn the_node_builds_its_grpc_errors_in_one_file() {
     assert_eq!(offenders("crates/node/src", builds), ["api/errors.rs"]);
 }
 
-/// The message alone lacks the cause, which `link::reason` adds.
+/// The message alone lacks the cause, which `GatewayError::of_status` adds.
 #[test]
 fn the_client_keeps_the_cause_of_a_status() {
     let found = offenders("crates/client/src", |text| text.contains("status.message()"));
-    assert_eq!(found, ["link.rs", "relay.rs"]);
+    assert_eq!(found, ["failures.rs", "link.rs", "relay.rs"]);
 }

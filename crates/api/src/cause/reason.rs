@@ -1,12 +1,11 @@
 //! The table of the reasons for which a node refuses a call.
 
-use super::Cause;
 use quorate_types::ErrorCode;
 use tonic::Code;
 
 macro_rules! reasons {
     ($($(#[$doc:meta])* $variant:ident = $name:literal, $grpc:ident, $code:ident;)*) => {
-        /// Why a node refuses a call. The names in backticks are [figures](Cause::figures).
+        /// Why a node refuses a call. The names in backticks are [figures](super::Cause::figures).
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Reason { $($(#[$doc])* $variant),* }
@@ -96,10 +95,5 @@ reasons! {
 impl Reason {
     pub(super) fn named(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|reason| reason.name() == name)
-    }
-
-    /// Whether `error`, a text from the client, is [tagged](Cause::tagged) with this reason.
-    pub fn is_in(self, error: &str) -> bool {
-        Cause::all_in(error).any(|cause| cause.reason == self)
     }
 }

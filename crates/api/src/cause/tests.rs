@@ -15,18 +15,16 @@ fn malformed_or_long_details_count_as_none() {
     let long = Cause::from(Reason::Busy).into_status(Code::NotFound, "a".repeat(MAX_DETAILS_BYTES));
     for details in [&[][..], &[0xff; 3], long.details()] {
         let status = Status::with_details(Code::NotFound, PRUNED, details.to_vec().into());
-        assert_eq!(Cause::of(&status).unwrap().first_kept(), Some(9));
+        assert_eq!(Cause::of(&status), None);
     }
 }
 
 #[test]
-fn a_tag_keeps_any_figure_and_a_quoted_key_is_no_tag() {
-    let cause = Cause::from(Reason::MissingRight).with("right", Some("é [STOPPING]|a=%5B; http"));
-    let one = cause.tagged("key [STOPPING] [::1]");
-    let text = format!("{one}; {one}");
-    assert_eq!(Vec::from_iter(Cause::all_in(&text)), [cause.clone(), cause]);
-    assert_eq!(Cause::untagged(&one), "key [ STOPPING] [::1]");
-    assert_eq!(Cause::all_in(&Cause::defused("key [BUSY| [BUSY]]")).count(), 0);
+fn a_bare_code_keeps_its_meaning_whatever_the_sentence() {
+    let of = |code| Cause::of(&Status::new(code, "the client's roles lack the right to read"));
+    assert_eq!(of(Code::Unauthenticated), Some(Reason::NotRegistered.into()));
+    assert_eq!(of(Code::Unimplemented), Some(Reason::Unsupported.into()));
+    assert_eq!(of(Code::Unavailable), None);
 }
 
 #[test]

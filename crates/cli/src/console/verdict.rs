@@ -4,7 +4,7 @@ use crate::diagnosis::causes::{
     CONNECT_LIMIT, Round, SNAPSHOT_INTERVAL, Stopped, compare, public_waits, stopped_among,
 };
 use crate::diagnosis::survey::{Report, Roster};
-use crate::failure::{Failure, is_silence};
+use crate::failure::Failure;
 use quorate_client::v1;
 use quorate_console::{Advisor, Members, Observation, Polled};
 use quorate_testnet::control::NodeState;
@@ -44,10 +44,6 @@ impl Advisor for Why {
             past.follow_replicas(dir, &observation.supervised);
         }
         diagnose(observation, &roster, &reports, &mut past)
-    }
-
-    fn is_silence(&self, error: &str) -> bool {
-        is_silence(error)
     }
 
     fn explain(&self, error: quorate_testnet::Error) -> [String; 3] {

@@ -23,7 +23,7 @@ use crate::diagnosis::traffic::Link;
 use crate::failure::Result;
 use crate::schema::ALL_UNPROVEN;
 pub(crate) use links::CONNECT_LIMIT;
-use quorate_client::{Cause, Reason};
+use quorate_client::Reason;
 use quorate_proof::TrustRoot;
 use serde_json::Value;
 use snapshot::{Commits, Snapshot};
@@ -233,8 +233,7 @@ impl Snapshot<'_> {
             )
         });
         let details = self.withheld.as_ref().map(|why| {
-            let is_private = Reason::NotRegistered.is_in(why);
-            let why = Cause::untagged(why);
+            let is_private = why.has_reason(Reason::NotRegistered);
             let advice = if is_private { "pass a registered key: --key FILE" } else { "try again later" };
             format!(
                 "the votes that replicas wait for, since they gave only their public status ({why}); {advice}"

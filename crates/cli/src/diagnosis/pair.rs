@@ -5,7 +5,7 @@ use crate::diagnosis::documents;
 use crate::diagnosis::quorum::{DEGRADED_EXIT, NO_QUORUM_EXIT};
 use crate::escape::shell_word;
 use crate::names::word;
-use quorate_client::condition::{Condition, alarm};
+use quorate_client::condition::alarm;
 use quorate_client::v1;
 use quorate_types::Members;
 
@@ -86,10 +86,8 @@ impl Pair {
                 && hears(status, primary)
                 && status.state != "halted"
         };
-        let is_forked = [first, second]
-            .into_iter()
-            .flatten()
-            .any(|status| Condition::of(status).alarm(alarm::FORK).is_some());
+        let is_forked =
+            [first, second].into_iter().flatten().any(|status| status.alarm(alarm::FORK).is_some());
         let state = match first {
             Some(first) if first.epoch < epoch || says(first, "handing-over") => State::HandingOver,
             Some(first) if first.state != "normal" => State::PrimaryAway,

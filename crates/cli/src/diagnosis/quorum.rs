@@ -3,7 +3,7 @@
 
 use crate::colour::Tone;
 use crate::diagnosis::documents;
-use quorate_client::condition::{Condition, why};
+use quorate_client::condition::why;
 use quorate_client::v1;
 use quorate_node::results_text;
 use quorate_types::{Members, Quorums, ReplicaId};
@@ -118,7 +118,7 @@ pub(crate) fn tone_of(exit: u8) -> Tone {
 /// Why a replica does not vote, without the advice that its status may add. The replica cannot know
 /// whether a quorum is left to follow that advice.
 pub(crate) fn cause_of(status: &v1::Status) -> &str {
-    if Condition::of(status).why == why::NOT_ADMITTED { quorate_node::NOT_ADMITTED } else { &status.why }
+    if status.why_kind == why::NOT_ADMITTED { quorate_node::NOT_ADMITTED } else { &status.why }
 }
 
 /// A block for which replicas computed different results. No result has a quorum, so neither this

@@ -6,10 +6,10 @@ mod roster;
 use crate::context::Context;
 use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{NO_QUORUM_EXIT, Voters};
-use crate::failure::{Failure, Result, is_silence};
+use crate::failure::{Failure, Result};
 use crate::options::Follow;
 use futures_util::future::{join, join_all};
-use quorate_client::{Client, ErrorCode, Reason, v1};
+use quorate_client::{Client, ErrorCode, GatewayError, Reason, v1};
 use quorate_testnet::Testnet;
 use quorate_testnet::control::{self, Request};
 pub(crate) use roster::Roster;
@@ -28,19 +28,19 @@ pub(crate) struct Report {
     pub(crate) endpoint: String,
     /// The member at this address, if that is known.
     pub(crate) name: Option<String>,
-    pub(crate) answer: Result<v1::Status, String>,
+    pub(crate) answer: Result<v1::Status, GatewayError>,
 }
 
 impl Report {
     /// Whether something answers at the address, but gives no status of this ledger.
     pub(crate) fn is_refused(&self) -> bool {
-        self.answer.as_ref().is_err_and(|why| !is_silence(why))
+        self.answer.as_ref().is_err_and(|why| !why.is_silence())
     }
 
     pub(crate) fn state(&self) -> &str {
         match &self.answer {
             Ok(status) => &status.state,
-            Err(why) if Reason::WaitsToJoin.is_in(why) => "joining",
+            Err(why) if why.has_reason(Reason::WaitsToJoin) => "joining",
             Err(_) if self.is_refused() => "refused",
             Err(_) => "unreachable",
         }
@@ -204,7 +204,7 @@ async fn ask_at(
     client: &Client,
     api: &str,
     patience: Duration,
-) -> ((String, Result<v1::Status, String>), Option<Client>) {
+) -> ((String, Result<v1::Status, GatewayError>), Option<Client>) {
     match context.client_at(api, &client.trust(), patience).await {
         Ok(other) => {
             let answer = other.status().await.pop().expect("a client has a gateway");

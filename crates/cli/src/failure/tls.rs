@@ -1,7 +1,7 @@
 //! Advice for mistakes with addresses and TLS.
 
 use super::Failure;
-use quorate_client::{EndpointError, LinkFault};
+use quorate_client::{EndpointError, Failures, LinkFault};
 
 const TRUST: &str =
     "trust the authority that issued the node's certificate: --tls-trust FILE, or QUORATE_TLS_TRUST";
@@ -30,8 +30,8 @@ impl From<EndpointError> for Failure {
 }
 
 /// Suggests a fix if `why`, the reason why gateways gave no answer, names a problem with TLS.
-pub(crate) fn tls_fix(why: &str) -> Option<&'static str> {
-    LinkFault::all_in(why).flatten().find_map(fix)
+pub(crate) fn tls_fix(why: &Failures) -> Option<&'static str> {
+    why.errors().find_map(|error| fix(error.link?))
 }
 
 fn fix(fault: LinkFault) -> Option<&'static str> {

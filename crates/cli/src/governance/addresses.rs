@@ -53,7 +53,7 @@ async fn of_api(context: &Context, api: &str) -> Option<String> {
     let why = match context.with_tls(Client::builder().timeout(SLOW_LOOKUP)).ok()?.status_of(api).await {
         Ok(status) if status.ledger_id == context.ledger().ok()?.0 => return None,
         Ok(_) => "it serves another ledger".to_owned(),
-        Err(why) => why,
+        Err(why) => why.message,
     };
     Some(format!(
         "no node of this ledger answers at {} ({why}); check the address, unless the node has yet to move there",

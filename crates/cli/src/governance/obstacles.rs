@@ -1,6 +1,5 @@
 //! Says why the client has not changed the members or the rules, and what the user can do about it.
 
-use super::raising::proposals::files_advice;
 use super::raising::standing::BY_MEMBERS;
 use crate::failure::Failure;
 use crate::names::{word, words};
@@ -8,7 +7,7 @@ use crate::outcome::committed;
 use crate::output::time;
 use quorate_client::governance::{ChangeError, Hindrance, LastCopy, Presence, Roll, RulesReport};
 use quorate_client::raises::RaiseRefusal;
-use quorate_client::{NotCommitted, Reason};
+use quorate_client::{GatewayError, NotCommitted, Reason};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{ErrorCode, raise};
 
@@ -159,10 +158,6 @@ fn of_members(error: ChangeError, failure: Failure, text: String) -> Failure {
         ChangeError::NotHeld(why) => {
             failure.what(NOT_HELD).why(why).fix("try again; to look for the cause: quorate status")
         }
-        ChangeError::CannotHold(application) => failure
-            .what("the members cannot hold a proposal to raise the rules")
-            .why("their programs are too old for that")
-            .fix(files_advice(&application)),
         _ => failure.what(text),
     }
 }
@@ -253,9 +248,9 @@ fn last_copy(failure: Failure, copy: &LastCopy) -> Failure {
 }
 
 /// The failure for the node `name` at `url`, which gives no READY.
-pub(crate) fn not_following(name: &str, url: &str, why: &str) -> Failure {
+pub(crate) fn not_following(name: &str, url: &str, why: &GatewayError) -> Failure {
     let failure = Failure::new(ErrorCode::NotReady).why(format!("{}: {why}", word(url)));
-    if Reason::WaitsToJoin.is_in(why) {
+    if why.has_reason(Reason::WaitsToJoin) {
         return failure.what(format!("{name} runs, but does not reach the members")).fix(
             "on the node's machine, check the firewall and peer.gateways-trust; if the genesis has old \
              addresses, list the present ones in peer.gateways",
@@ -264,9 +259,9 @@ pub(crate) fn not_following(name: &str, url: &str, why: &str) -> Failure {
     failure.what(format!("{name} does not confirm that it runs and follows the ledger"))
 }
 
-fn silent_joiner(name: &str, url: &str, why: &str) -> Failure {
+fn silent_joiner(name: &str, url: &str, why: &GatewayError) -> Failure {
     let failure = not_following(&format!("the node of {}", word(name)), url, why);
-    if Reason::WaitsToJoin.is_in(why) {
+    if why.has_reason(Reason::WaitsToJoin) {
         return failure;
     }
     failure

@@ -2,7 +2,7 @@
 
 use crate::failure::{Result, tls_fix};
 use crate::output::Output;
-use quorate_client::{Client, ClientError, Freshness, StateKey, v1};
+use quorate_client::{Client, ClientError, Failures, Freshness, StateKey, v1};
 use std::time::{Duration, Instant};
 
 /// How long a watch waits for a quorum to say which block is the newest.
@@ -24,7 +24,7 @@ pub(super) async fn next_height(client: &Client) -> Result<u64> {
         Ok(proven) => proven.state.header.height.get(),
         Err(_) => match client.block(0).await {
             Ok(block) => block.header.height.get(),
-            Err(ClientError::NotFound(_)) => 0,
+            Err(ClientError::NotFound(_) | ClientError::Pruned(_)) => 0,
             Err(error) => return Err(error.into()),
         },
     };
@@ -38,7 +38,7 @@ pub(crate) struct Outage(Option<(Instant, Option<&'static str>)>);
 impl Outage {
     /// Tells the user, unless that was just done. A problem with TLS does not pass by itself, so it is
     /// reported even with `--quiet`. Returns the sentence.
-    pub(crate) fn note(&mut self, output: Output, why: &str) -> String {
+    pub(crate) fn note(&mut self, output: Output, why: &Failures) -> String {
         let fix = tls_fix(why);
         let text = format!("no gateway is sending blocks ({why}); trying again every second");
         if self.0.is_none_or(|(at, known)| at.elapsed() >= REMINDER || (fix.is_some() && fix != known)) {

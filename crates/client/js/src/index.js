@@ -3,8 +3,7 @@
 import { Contract } from "./contracts/contract.js";
 import { Queries } from "./contracts/queries.js";
 import { provenContracts } from "./contracts/records.js";
-import { limitArguments } from "./format/ignored.js";
-import { CALL, READ, checkOptions } from "./format/options.js";
+import { CALL, READ, checkOptions, limitArguments } from "./format/options.js";
 import { LedgerClient } from "./ledger/client.js";
 import { prepare } from "./ledger/connect.js";
 import { lockLedger } from "./lock/ledger.js";

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RemovedError, op } from "../src/node.js";
-import { flip, refusal, silence } from "./support/proxy.js";
+import { flip, pruning, refusal, silence } from "./support/proxy.js";
 import { relayed, take, text } from "./support/relayed.js";
 import { Testnet, until } from "./support/testnet.js";
 
 const world = relayed();
 const onItsWay = () => Promise.reject(refusal("DATA_LOSS", "this node is still fetching the block"));
-const pruned = () => Promise.reject(refusal("OUT_OF_RANGE", "it has the blocks from 900 on"));
+const pruned = () => Promise.reject(pruning("OUT_OF_RANGE", 900n));
 const count = (proxy, method) => proxy.calls.filter((one) => one === method).length;
 
 /** Lets each gateway refuse all that needs an old block: with `onItsWay`, `pruned`, or `silence`. */

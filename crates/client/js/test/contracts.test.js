@@ -193,10 +193,8 @@ test("a gateway cannot forge a key, and an earlier one says that it has no list"
   }
   liar.lies.ProveState = ({ leaves }) => flip(leaves[0].value);
   await assert.rejects((await alone()).get(other.publicKey, { guarantee: "proven" }), { name: "ProofError" });
-  for (const earlier of [(request) => (request.app = null), () => Promise.reject(refusal("UNIMPLEMENTED"))]) {
-    liar.before.ReadList = earlier;
-    await assert.rejects((await alone()).keys("", { since }).toArray(), /its version cannot list the keys/);
-  }
+  liar.before.ReadList = () => Promise.reject(refusal("UNIMPLEMENTED"));
+  await assert.rejects((await alone()).keys("", { since }).toArray(), /upgrade the nodes/);
 });
 
 test("a watch yields the contract's calls, and goes on in a new loop", async () => {

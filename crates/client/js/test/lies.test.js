@@ -6,7 +6,7 @@ import { setTimeout } from "node:timers/promises";
 import { u64 } from "../src/format/layout.js";
 import { statementBytes } from "../src/format/statement.js";
 import { ClientError, TooOldError, fromUtf8, hex, loadKey, op, parseGenesis, utf8 } from "../src/node.js";
-import { Proxy, flip, refusal, silence } from "./support/proxy.js";
+import { Proxy, flip, pruning, refusal, silence } from "./support/proxy.js";
 import { Testnet, until } from "./support/testnet.js";
 
 let net, proxies, honest, old, written;
@@ -119,10 +119,9 @@ test("an invented block without a certificate is not returned", async () => {
 });
 
 test("one gateway's claim that something is missing or refused decides nothing", async () => {
-  const deny = (status) => () => Promise.reject(refusal(status, "it has removed block 2"));
   const lies = {
-    GetBlock: deny("NOT_FOUND"),
-    ProveState: deny("FAILED_PRECONDITION"),
+    GetBlock: () => Promise.reject(pruning("NOT_FOUND", 3n)),
+    ProveState: () => Promise.reject(refusal("FAILED_PRECONDITION")),
     GetHeaders: (answer) => (answer.headers = []),
     GetOutcome: (answer) => Object.assign(answer, { receipt: null, unknown: { why: "never seen" } }),
     SubmitAndWait: (answer) => Object.assign(answer, { receipt: null, refused: { code: "Q0401" } }),
@@ -212,10 +211,11 @@ test("an invented epoch or genesis is not believed", async () => {
   await assert.rejects(deceived(4, rename, { genesis }), /another ledger/);
 });
 
-test("nodes without the newer methods still serve headers and lists", async () => {
+test("a node that lacks a method is passed over, and if all lack it they must be upgraded", async () => {
   const unknown = () => Promise.reject(refusal("UNIMPLEMENTED"));
-  for (const proxy of proxies) proxy.before = { GetHeaders: unknown, ReadList: unknown };
-  const { ledger } = await deceived(0, {});
-  assert.ok((await headers(ledger)) && (await keys(ledger)));
-  assert.ok((await ledger.headers({ limit: 2 })).headers[1].header.height >= written.height);
+  const lies = { GetHeaders: unknown, ReadList: unknown };
+  for (const call of [headers, keys]) {
+    assert.ok(await call((await deceived(3, lies)).ledger));
+    await assert.rejects(call((await deceived(4, lies)).ledger), { code: "Q0505", message: /upgrade the nodes/ });
+  }
 });

@@ -5,7 +5,7 @@ import { fromUtf8, utf8 } from "../src/format/bytes.js";
 import { BlocksError, Header, InputError, encodeMessage, grpc, grpcWeb, op } from "../src/node.js";
 import { Expiries } from "../src/streams/expiries.js";
 import { picker } from "./support/ledger-model.js";
-import { flip, refusal, silence } from "./support/proxy.js";
+import { flip, pruning, silence } from "./support/proxy.js";
 import { relayed, take, text } from "./support/relayed.js";
 import { until } from "./support/testnet.js";
 
@@ -148,7 +148,7 @@ test("a stream holds only a bounded number of invented blocks", async () => {
 test("pruned blocks and silence end a loop with their reason", async () => {
   const { ledger } = await world.connect({ timeoutMs: 500 });
   everywhere((proxy) => {
-    proxy.before.Subscribe = () => Promise.reject(refusal("OUT_OF_RANGE", "it has the blocks from 4 on"));
+    proxy.before.Subscribe = () => Promise.reject(pruning("OUT_OF_RANGE", 4n));
   });
   await assert.rejects(take(ledger.blocks(1)), { isRemoved: true, code: "Q0509", firstKept: 4n });
   everywhere((proxy) => (proxy.before = { Subscribe: silence, GetStatus: silence }));

@@ -9,6 +9,7 @@ import { checkStatus, frame, frames } from "../src/wire/grpc.js";
 import { decodeMessage, encodeMessage } from "../src/wire/protobuf.js";
 import { Inbox, Scope, Turns } from "../src/wire/waiting.js";
 import { generated } from "./support/proto.js";
+import { detailsOf, pruning } from "./support/proxy.js";
 
 test("the field table and the types match ledger.proto", () => {
   for (const [name, text] of Object.entries(generated())) {
@@ -108,16 +109,15 @@ test("waiting leaves no listener, and an aborted waiter takes no turn", async ()
   assert.equal(getEventListeners(lasting, "abort").length, 0);
 });
 
-test("the details of a status decide, and its text only without them", () => {
-  const metadata = Object.entries({ code: "Q0509", first_kept: "7" }).map(([key, value]) => ({ key, value }));
-  function details(domain) {
-    const value = encodeMessage("google.rpc.ErrorInfo", { reason: "BLOCK_PRUNED", domain, metadata });
-    const status = { details: [{ typeUrl: "type.googleapis.com/google.rpc.ErrorInfo", value }] };
-    return Buffer.from(encodeMessage("google.rpc.Status", status)).toString("base64").replace(/=/g, "");
-  }
-  const refuse = (details) => () => checkStatus("5", "it has removed block 2; it has the blocks from 4 on", details);
-  assert.throws(refuse(details("quorate")), { code: "Q0509", reason: "BLOCK_PRUNED", firstKept: 7n });
+test("the details of a status decide, without them its code, and never its text", () => {
+  const details = (domain) => detailsOf(pruning("NOT_FOUND", 7n), domain);
+  const text = "it has removed block 2; it has the blocks from 4 on; its roles lack the right to read";
+  const refuse = (status, details) => () => checkStatus(status, text, details);
+  assert.throws(refuse("5", details("quorate")), { code: "Q0509", reason: "BLOCK_PRUNED", firstKept: 7n });
   for (const none of [undefined, "?", details("other"), details("quorate").slice(0, 40)]) {
-    assert.throws(refuse(none), { code: "Q0509", reason: "BLOCK_PRUNED", firstKept: 4n });
+    assert.throws(refuse("5", none), { code: "Q0506", reason: null, firstKept: null });
   }
+  assert.throws(refuse("11"), { code: "Q0509", firstKept: null });
+  assert.throws(refuse("12"), { reason: "UNSUPPORTED", message: /upgrade the node/ });
+  assert.throws(refuse("16"), { code: "Q0304", right: null });
 });

@@ -154,7 +154,9 @@ impl Contract<'_> {
         let mut pager = self.client.agreed_pager().await?;
         let answer = pager.page(What::Call(Call { contract: self.name.to_owned(), payload, sender })).await?;
         if answer.no_contract {
-            return Err(ClientError::NotFound(format!("the ledger has no contract {}", self.name)).into());
+            return Err(
+                ClientError::NotFound(format!("the ledger has no contract {}", self.name).into()).into()
+            );
         }
         // A correct member has given the reason, so an unknown one comes from newer rules.
         let known = u8::try_from(answer.reason).ok().and_then(FailReason::from_code);
@@ -212,9 +214,9 @@ impl Contract<'_> {
 
     /// Uploads the module `wasm`, and proposes it as this contract, or as its upgrade. The changes `with`
     /// follow in the same proposal, so that no call comes before the first roles. The client must sign as
-    /// an operator. The outcome is that of [`crate::Access::propose_changes`].
+    /// an operator. The outcome is that of [`crate::Access::propose`].
     ///
-    /// Only the last approval checks the module: see [`crate::ProvenOutcome::contract_refusal`].
+    /// Only the last approval checks the module: see [`crate::ProvenOutcome::refusal`].
     /// `quorate_sandbox::check` does so beforehand, and names the cause.
     ///
     /// # Errors
@@ -228,7 +230,7 @@ impl Contract<'_> {
             module: access.upload(wasm).await?,
             replaces,
         };
-        Ok(access.propose_changes([change.into()].into_iter().chain(with).collect()).await?)
+        Ok(access.propose([change.into()].into_iter().chain(with).collect()).await?)
     }
 
     fn check(&self, payload: &[u8]) -> Result<(), ClientError> {

@@ -10,6 +10,7 @@ mod sources;
 use super::Client;
 use crate::checks::check_application;
 use crate::error::{ClientError, Error};
+use crate::failures::Failures;
 use crate::gateways::{Api, Gateway, Pool};
 use futures_util::stream::{Stream, TryStreamExt, select_all, try_unfold};
 use piece::{KeysAndValues, Place};
@@ -110,7 +111,7 @@ async fn leaves_below<C: Default + Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
     not_before: Seq,
     grace: Duration,
 ) -> Result<(Seq, C), ClientError> {
-    let (mut why, mut lie) = (String::new(), None);
+    let (mut why, mut lie) = (Failures::default(), None);
     for factor in ROUNDS {
         let mut tried = Vec::new();
         while tried.len() < pool.gateways().len() {
@@ -123,10 +124,10 @@ async fn leaves_below<C: Default + Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
             match download.keep_below(prefix, grace * factor, TIME_PER_BYTE * factor).await {
                 Ok(leaves) => return Ok(leaves),
                 Err(ClientError::NotFound(text) | ClientError::Unreachable(text)) => why = text,
-                Err(error @ ClientError::BadAnswer { .. }) => why = lie.insert(error).to_string(),
+                Err(error @ ClientError::BadAnswer { .. }) => why = lie.insert(error).to_string().into(),
                 Err(error) => return Err(error),
             }
-            tracing::warn!(why, "the download of the state begins again");
+            tracing::warn!(%why, "the download of the state begins again");
         }
     }
     Err(lie.unwrap_or(ClientError::Unreachable(why)))
@@ -144,7 +145,7 @@ impl StateDownload {
         let (mut sources, suits) = (Sources::new(pool), &suits);
         let fetch = |gateway: Gateway| async move {
             let list = list_of(pool, &gateway, not_before).await?;
-            suits(&list).then_some(list).ok_or_else(|| Miss::Failed("its state is no checkpoint".to_owned()))
+            suits(&list).then_some(list).ok_or_else(|| Miss::Failed("its state is no checkpoint".into()))
         };
         // Do not wait for the last f gateways if all others lack the state: they may never answer.
         let enough = (pool.gateways().len() + 1).saturating_sub(pool.weak_quorum()).max(pool.witnesses());
@@ -204,7 +205,7 @@ impl StateDownload {
     ) -> Result<(Seq, C), ClientError> {
         let (mut filling, mut batch) = (spawn_blocking(C::default), Vec::new());
         let (mut pieces, mut deadline) = (self.pieces(), Instant::now() + grace);
-        let slow = |_| ClientError::Unreachable("the state arrives too slowly".to_owned());
+        let slow = |_| ClientError::Unreachable("the state arrives too slowly".into());
         while let Some(piece) = timeout_at(deadline, pieces.try_next()).await.map_err(slow)?? {
             let bytes: usize = piece.iter().map(|(key, value)| key.len() + value.len()).sum();
             deadline += time_per_byte * u32::try_from(bytes).unwrap_or(u32::MAX);
@@ -233,7 +234,7 @@ fn fill<C: Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
 async fn filled<C>(filling: JoinHandle<C>) -> Result<C, ClientError> {
     filling.await.map_err(|error| match error.try_into_panic() {
         Ok(panic) => std::panic::resume_unwind(panic),
-        Err(_) => ClientError::Unreachable("the runtime is shutting down".to_owned()),
+        Err(_) => ClientError::Unreachable("the runtime is shutting down".into()),
     })
 }
 

@@ -186,7 +186,7 @@ fn record_in(read: &ProvenRead, at: usize, key: PublicKey) -> Result<KeyRecord, 
 }
 
 pub(super) fn unreadable(error: impl std::fmt::Display) -> ClientError {
-    ClientError::Unreachable(format!("the state cannot be read: {error}"))
+    ClientError::Unreachable(format!("the state cannot be read: {error}").into())
 }
 
 #[cfg(test)]

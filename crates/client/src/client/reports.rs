@@ -2,6 +2,7 @@
 
 use super::Client;
 use crate::error::ClientError;
+use crate::failures::{Failures, GatewayError};
 use crate::gateways::Api;
 use quorate_api::{header_from, v1};
 use quorate_crypto::header_hash;
@@ -9,7 +10,7 @@ use quorate_types::{Approval, Digest, RaiseTarget};
 
 impl Client {
     /// The status that each gateway reports.
-    pub async fn status(&self) -> Vec<(String, Result<v1::Status, String>)> {
+    pub async fn status(&self) -> Vec<(String, Result<v1::Status, GatewayError>)> {
         self.pool.statuses().await
     }
 
@@ -25,18 +26,18 @@ impl Client {
     /// Says why the client cannot connect to a gateway, if TLS is the cause: for example, one side
     /// refuses the other's certificate. Unlike an outage, such a problem lasts until somebody
     /// replaces a file. The answer describes the latest attempts to connect, and sends no request.
-    pub fn tls_problem(&self) -> Option<String> {
+    pub fn tls_problem(&self) -> Option<Failures> {
         self.pool.gateways().iter().find_map(|gateway| gateway.tls_problem())
     }
 
     /// Asks each gateway what it is waiting for, such as missing votes. The answers help to explain
     /// why nothing commits.
-    pub async fn waits(&self) -> Vec<(String, Result<v1::Waits, String>)> {
+    pub async fn waits(&self) -> Vec<(String, Result<v1::Waits, GatewayError>)> {
         self.pool.ask_all(|mut api: Api| async move { api.get_waits(v1::GetWaitsRequest {}).await }).await
     }
 
     /// The list of members that each gateway reports.
-    pub async fn member_lists(&self) -> Vec<(String, Result<v1::Members, String>)> {
+    pub async fn member_lists(&self) -> Vec<(String, Result<v1::Members, GatewayError>)> {
         self.pool.ask_all(|mut api: Api| async move { api.get_members(v1::GetMembersRequest {}).await }).await
     }
 
@@ -47,7 +48,7 @@ impl Client {
     /// # Errors
     /// If no gateway answers.
     pub async fn members(&self) -> Result<v1::Members, ClientError> {
-        let mut why = String::new();
+        let mut whys = Vec::new();
         let mut best: Option<v1::Members> = None;
         for (url, answer) in self.member_lists().await {
             match answer {
@@ -56,15 +57,15 @@ impl Client {
                         best = Some(found);
                     }
                 }
-                Err(error) => why = format!("{url}: {error}"),
+                Err(error) => whys.push(Failures::of(&url, error)),
             }
         }
-        best.ok_or(ClientError::Unreachable(why))
+        best.ok_or_else(|| ClientError::Unreachable(whys.into_iter().collect()))
     }
 
     /// Asks each gateway for a READY message. In this signed message, a node states up to which
     /// block it has caught up (G3).
-    pub async fn readies(&self) -> Vec<(String, Result<v1::Ready, String>)> {
+    pub async fn readies(&self) -> Vec<(String, Result<v1::Ready, GatewayError>)> {
         self.pool.ask_all(|mut api: Api| async move { api.get_ready(v1::GetReadyRequest {}).await }).await
     }
 
@@ -79,7 +80,7 @@ impl Client {
         &self,
         target: &RaiseTarget,
         approvals: &[Approval],
-    ) -> Vec<(String, Result<v1::RulesDeclaration, String>)> {
+    ) -> Vec<(String, Result<v1::RulesDeclaration, GatewayError>)> {
         let approval = |approval: &Approval| v1::RulesApproval {
             key: approval.key.0.to_vec(),
             signature: approval.signature.0.to_vec(),
@@ -97,7 +98,7 @@ impl Client {
     /// Asks each gateway for the block header at `height`, and returns the hash of each header.
     /// Compare the hashes to see whether the gateways agree. This method verifies no certificate
     /// for the headers.
-    pub async fn hashes_at(&self, height: u64) -> Vec<(String, Result<Digest, String>)> {
+    pub async fn hashes_at(&self, height: u64) -> Vec<(String, Result<Digest, GatewayError>)> {
         let ask = |mut api: Api| async move {
             api.get_block(v1::GetBlockRequest { height, without_outputs: true }).await
         };

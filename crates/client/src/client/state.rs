@@ -2,6 +2,7 @@
 
 use super::Client;
 use crate::error::ClientError;
+use crate::failures::Failures;
 use crate::gateways::Api;
 use quorate_api::v1::{self, get_state_request::What};
 use quorate_codec::Caps;
@@ -87,24 +88,24 @@ impl Client {
     {
         let trust = self.trust();
         let caps = Caps::new(trust.members(), &trust.genesis().parameters);
-        let mut why = "there is no gateway".to_owned();
+        let mut whys = Vec::new();
         let mut lacks_state = false;
         for gateway in self.pool.in_order(&self.pool.gateways()) {
             let taken = gateway.ask(STATE_TIMEOUT, &ask).await.and_then(|answer| {
                 if answer.message.is_empty() {
                     lacks_state = true;
-                    return Err("it has removed the requested state, or never had it".to_owned());
+                    return Err("it has removed the requested state, or never had it".into());
                 }
                 let message = quorate_codec::decode_message(&answer.message, &caps);
                 let message = message.map_err(|error| format!("its answer cannot be read: {error}"))?;
-                accept(message).ok_or_else(|| "its answer does not verify".to_owned())
+                accept(message).ok_or_else(|| "its answer does not verify".into())
             });
             match taken {
                 Ok(taken) => return Ok(taken),
-                Err(error) => why = format!("{}: {error}", gateway.url),
+                Err(error) => whys.push(Failures::of(&gateway.url, error)),
             }
         }
-        let why = format!("no gateway sends the state: {why}");
+        let why = Failures::from_iter(whys).worded(|why| format!("no gateway sends the state: {why}"));
         Err(if lacks_state { ClientError::NotFound(why) } else { ClientError::Unreachable(why) })
     }
 }

@@ -3,8 +3,9 @@
 use super::{Client, deadline_after};
 use crate::checks::check_application;
 use crate::error::ClientError;
+use crate::failures::{Failures, GatewayError};
 use crate::gateways::{Api, Gateway, Limit, Wait, epoch_of, may_come, needs_token};
-use crate::link::{NO_ANSWER, reason};
+use crate::link::NO_ANSWER;
 use crate::read::read_expiry;
 use crate::submit::{Outcome, outcome_of, permanent_fault};
 use futures_util::StreamExt;
@@ -158,9 +159,45 @@ impl Client {
         replaceable: bool,
     ) -> Result<Outcome, ClientError> {
         let window = self.trust().genesis().parameters.session_window;
-        let outcome = self.submitter.submit(id, transaction, (window, replaceable), deadline).await?;
+        let entry = self.submitter.enter(&transaction.transaction);
+        let (mut outcome, forbidden) =
+            self.submitter.submit(&entry, id, transaction.clone(), (window, replaceable), deadline).await?;
+        // A20: a refusal leaves a gap in the session, and a faulty gateway could still pass the transaction on. An
+        // empty transaction with the same number ends both.
+        if let Some(result) = forbidden
+            && let Ok(Some(empty)) =
+                tokio::time::timeout_at(deadline, self.sign_in_place_of(&transaction)).await
+        {
+            let empty_id = transaction_id(&empty.transaction);
+            let (used, _) =
+                self.submitter.submit(&entry, empty_id, Arc::new(empty), (window, false), deadline).await?;
+            match used {
+                Outcome::Superseded(proven) if proven.verified.id == id => {
+                    outcome = Outcome::executed(*proven)
+                }
+                Outcome::Committed(mut proven)
+                | Outcome::Failed(mut proven)
+                | Outcome::Superseded(mut proven)
+                    if self.excludes(transaction.transaction.valid_until, proven.verified.time) =>
+                {
+                    (proven.verified.id, proven.verified.result) = (id, result);
+                    proven.withheld = Some(Box::new(transaction.transaction.clone()));
+                    outcome = Outcome::Failed(proven);
+                }
+                _ => {}
+            }
+        }
         tracing::debug!(txid = %id, "the transaction {outcome}");
         Ok(outcome)
+    }
+
+    /// An empty transaction with the number of `signed`, if this client's key has signed that.
+    async fn sign_in_place_of(&self, signed: &SignedTransaction) -> Option<SignedTransaction> {
+        let transaction = &signed.transaction;
+        if !self.signs_for(&transaction.sender) || self.static_fault(signed).is_some() {
+            return None;
+        }
+        self.sign_empty(transaction.session, transaction.number).await.ok()
     }
 
     /// Finds the final outcome of a transaction that gateways refuse as expired. The proof of
@@ -255,7 +292,7 @@ impl Client {
         let gateways = self.pool.gateways();
         let mut asked: FuturesUnordered<_> =
             self.pool.in_order(&gateways).map(|gateway| self.ask_outcome(gateway, id, wait)).collect();
-        let mut last = Err(ClientError::Unreachable("no gateway".to_owned()));
+        let mut last = Err(ClientError::Unreachable("no gateway".into()));
         // A receipt may take long to arrive. But once f + 1 gateways have none, a gateway that is
         // still sending must finish by `end`, or it could hold this call.
         let (end, mut lacking) = (deadline_after(wait) + 2 * ANSWER_MARGIN, 0);
@@ -350,14 +387,15 @@ impl Client {
             async move { api.get_outcome(request).await }
         };
         let answer = gateway.call_waiting(Limit::Stall(wait + ANSWER_MARGIN), ask).await;
-        let answer = answer.ok_or_else(|| ClientError::Unreachable(format!("{endpoint}: {NO_ANSWER}")))?;
+        let answer = answer
+            .ok_or_else(|| ClientError::of_gateway(endpoint, GatewayError::of_link(NO_ANSWER.to_owned())))?;
         let answer = match answer {
             Ok(answer) => answer.into_inner(),
             Err(status) => {
-                let why = format!("{endpoint}: {}", reason(endpoint, &status));
+                let why = Failures::of(endpoint, GatewayError::of_status(endpoint, &status));
                 return if needs_token(&status) {
                     Err(ClientError::MayNotRead(why))
-                } else if Reason::BlockDamaged.is_in(&why) {
+                } else if why.has_reason(Reason::BlockDamaged) {
                     Ok(Outcome::Unknown { id, why: format!("{why} ({})", ErrorCode::NotReady) })
                 } else {
                     Err(ClientError::Unreachable(why))
@@ -365,7 +403,7 @@ impl Client {
             }
         };
         self.pool.trust.learn(&mut gateway.api(), epoch_of(&answer)).await;
-        let bad = |why| ClientError::BadAnswer { endpoint: endpoint.clone(), why };
+        let bad = |why| ClientError::bad_answer(endpoint, why);
         match answer.result {
             // The client may know only the transaction's id, so it has no signed copy to compare
             // with the receipt. Given `None`, `outcome_of` verifies the sender's signature in the

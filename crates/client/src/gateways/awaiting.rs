@@ -5,6 +5,7 @@
 
 use super::pool::Pool;
 use crate::error::ClientError;
+use crate::failures::Failures;
 use quorate_types::Quorums;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -23,7 +24,7 @@ pub(crate) fn may_come(quorums: &Quorums, awaiting: usize, denying: usize) -> bo
 #[derive(Debug, Default)]
 pub(crate) struct Lacking {
     /// What each gateway has said that awaits a block.
-    awaiting: Vec<String>,
+    awaiting: Vec<Failures>,
     /// How many have pruned it. Each node has its own retention, so they contradict no other.
     pruning: usize,
     /// How many know of no such thing.
@@ -35,7 +36,7 @@ impl Lacking {
     pub(crate) fn count(&mut self, error: &ClientError) {
         match error {
             ClientError::Unreachable(why) if error.is_on_its_way() => self.awaiting.push(why.clone()),
-            ClientError::NotFound(_) if error.is_pruned() => self.pruning += 1,
+            ClientError::Pruned(_) => self.pruning += 1,
             ClientError::NotFound(_) => self.denying += 1,
             _ => {}
         }

@@ -7,8 +7,8 @@ use super::lookup::LastLookup;
 use super::meter::{Meter, Metered};
 use super::opening::{Opening, Step};
 use crate::error::ClientError;
-use crate::link::NO_ANSWER;
-use crate::link::{explained, reason};
+use crate::failures::{Failures, GatewayError};
+use crate::link::{NO_ANSWER, explained};
 use quorate_api::v1::ledger_client::LedgerClient;
 use quorate_api::{MAX_MESSAGE_BYTES, endpoint};
 use std::sync::Arc;
@@ -22,9 +22,8 @@ use tonic::transport::{Channel, Endpoint};
 /// unanswered for this long.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// How many calls may wait for the outcomes of transactions at one gateway at the same time. Each
-/// waiting call holds one permit of a semaphore. The limit must stay below 200: nodes of earlier
-/// versions serve at most 200 concurrent calls on one connection, and the 201st would stall until
-/// another call finishes.
+/// waiting call holds one permit of a semaphore. A gateway, or a load balancer before it, serves only so
+/// many calls on one connection, and any further one would stall until another finishes.
 const WAITING_PLACES: usize = 150;
 /// How long a call may hold its permit while it waits for a transaction's outcome. The call that
 /// takes the last free permit may hold it for only `SHORT_TURN`, because other calls may now be
@@ -127,13 +126,17 @@ impl Gateway {
     }
 
     /// Says why the latest attempt to connect failed, if TLS was the cause.
-    pub(crate) fn tls_problem(&self) -> Option<String> {
-        self.refusal.get().map(|why| format!("{}: {}", self.url, explained(&self.url, why)))
+    pub(crate) fn tls_problem(&self) -> Option<Failures> {
+        let why = self.refusal.get()?;
+        Some(Failures::of(&self.url, GatewayError::of_link(explained(&self.url, why))))
     }
 
-    /// Names the step that the connection has yet to finish, if it is opening.
-    pub(crate) fn unfinished(&self) -> Option<String> {
-        self.main.opening.step().map(Step::unfinished)
+    /// The error for a call that has got no answer, `within` a time if that is given. Names the step that the
+    /// connection has yet to finish, if it is opening.
+    pub(crate) fn silence(&self, within: Option<Duration>) -> GatewayError {
+        let late =
+            || within.map_or_else(|| NO_ANSWER.to_owned(), |time| format!("{NO_ANSWER} within {time:?}"));
+        GatewayError::of_link(self.main.opening.step().map_or_else(late, Step::unfinished))
     }
 
     /// The API for short-lived calls.
@@ -242,19 +245,7 @@ impl Gateway {
         &self,
         limit: impl Into<Limit>,
         request: impl Fn(Api) -> F,
-    ) -> Result<T, String>
-    where
-        F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-    {
-        self.ask_with_code(limit, request).await.map_err(|(_, why)| why)
-    }
-
-    /// Like [`Gateway::ask`], but an error also has the code of the gateway's status.
-    pub(crate) async fn ask_with_code<T, F>(
-        &self,
-        limit: impl Into<Limit>,
-        request: impl Fn(Api) -> F,
-    ) -> Result<T, (tonic::Code, String)>
+    ) -> Result<T, GatewayError>
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
@@ -266,12 +257,8 @@ impl Gateway {
                 Some(Err(status)) if attempts_left > 0 && connection_broke(&status) => {
                     tokio::time::sleep(RECONNECT_DELAY).await;
                 }
-                Some(Err(status)) => return Err((status.code(), reason(&self.url, &status))),
-                None => {
-                    let silence =
-                        self.unfinished().unwrap_or_else(|| format!("{NO_ANSWER} within {:?}", limit.time()));
-                    return Err((tonic::Code::DeadlineExceeded, silence));
-                }
+                Some(Err(status)) => return Err(GatewayError::of_status(&self.url, &status)),
+                None => return Err(self.silence(Some(limit.time()))),
             }
         }
     }

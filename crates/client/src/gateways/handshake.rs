@@ -7,6 +7,7 @@ use super::gateway::Gateway;
 use super::hedging::straggler_wait;
 use super::wall_ms;
 use crate::error::ClientError;
+use crate::failures::Failures;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::v1;
@@ -66,11 +67,11 @@ impl Handshake {
 }
 
 /// Maps each gateway's index to its answer.
-type Answers = BTreeMap<usize, Result<v1::Status, String>>;
+type Answers = BTreeMap<usize, Result<v1::Status, Failures>>;
 
 /// Returns the status that a gateway sent, or `None` if the request failed or the gateway serves a
 /// ledger other than `ledger`.
-fn of(ledger: LedgerId, answer: &Result<v1::Status, String>) -> Option<&v1::Status> {
+fn of(ledger: LedgerId, answer: &Result<v1::Status, Failures>) -> Option<&v1::Status> {
     answer.as_ref().ok().filter(|status| status.ledger_id == ledger.0)
 }
 
@@ -84,7 +85,7 @@ async fn ask(gateways: &[Gateway], trust: &TrustRoot) -> Answers {
         .map(|(index, gateway)| async move {
             let request = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
             let status = gateway.ask(HANDSHAKE_TIMEOUT, request).await;
-            (index, status.map_err(|why| format!("{}: {why}", gateway.url)))
+            (index, status.map_err(|why| Failures::of(&gateway.url, why)))
         })
         .collect();
     let (begun, mut until, mut answers) = (Instant::now(), None, Answers::new());
@@ -123,10 +124,7 @@ fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> Clie
     let other = answers.iter().find_map(|(index, answer)| Some((answer.as_ref().ok()?, &gateways[*index])));
     match other {
         Some((status, gateway)) => ClientError::other_ledger(&gateway.url, &status.ledger_id, trust.ledger()),
-        None => {
-            let whys: Vec<String> = answers.into_values().filter_map(Result::err).collect();
-            ClientError::Unreachable(whys.join("; "))
-        }
+        None => ClientError::Unreachable(answers.into_values().filter_map(Result::err).collect()),
     }
 }
 

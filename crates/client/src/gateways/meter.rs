@@ -5,7 +5,7 @@
 
 use super::auth::Credentials;
 use super::first_bytes::Refusal;
-use crate::link::{explained, reason};
+use crate::link::{described, explained};
 use http_body_util::BodyExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -94,7 +94,7 @@ fn failure(url: &str, refusal: &Refusal, error: tonic::transport::Error) -> Stat
     if let Some(why) = refusal.get() {
         return Status::unavailable(explained(url, why));
     }
-    let mut status = Status::new(plain.code(), reason(url, &plain));
+    let mut status = Status::new(plain.code(), described(url, &plain));
     status.set_source(Arc::new(plain));
     status
 }

@@ -8,7 +8,7 @@ use super::gateway::{Gateway, Limit};
 use super::hedging::HedgeDelay;
 use super::trust::Trust;
 use crate::error::ClientError;
-use crate::link::NO_ANSWER;
+use crate::failures::{Failures, GatewayError};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_api::v1;
@@ -33,7 +33,7 @@ pub(crate) struct Pool {
     pub(crate) known: watch::Receiver<Known>,
     /// The index of the gateway that is asked first.
     preferred: AtomicUsize,
-    /// Whether a gateway has ever relayed a valid mark. Those of releases up to 0.3.0 cannot.
+    /// Whether a gateway has ever relayed a valid mark. Until then, a read with too few gateways fails quickly.
     pub(crate) has_relay: AtomicBool,
     pub(crate) trust: Arc<Trust>,
     pub(crate) clock: Clock,
@@ -107,7 +107,7 @@ impl Pool {
     /// Whether the client's only gateway says that it is a standby, which signs no marks (P3).
     pub(crate) async fn knows_only_a_standby(&self) -> bool {
         let Known { signers, may_grow, .. } = self.known.borrow().clone();
-        let ([only], true) = (&signers[..], !may_grow && self.root().genesis().standby()) else {
+        let ([only], true) = (&signers[..], !may_grow && self.root().genesis().standby) else {
             return false;
         };
         let ask = |mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await };
@@ -190,7 +190,7 @@ impl Pool {
         let gateways = self.gateways();
         let mut others = self.in_order(&gateways);
         let mut asked = FuturesUnordered::new();
-        let mut last = ClientError::Unreachable(String::new());
+        let mut last = ClientError::Unreachable(Failures::default());
         let (mut refusals, mut end) = (0, None);
         // Of the gateways that lack the data, how many more say that they have pruned it than not.
         let mut pruned_lead = 0;
@@ -210,12 +210,12 @@ impl Pool {
                         refusals += usize::from(is_refusal(&why));
                         lacking.count(&why);
                         let mut is_outvoted = false;
-                        if matches!(why, ClientError::NotFound(_)) {
+                        if matches!(why, ClientError::NotFound(_) | ClientError::Pruned(_)) {
                             pruned_lead += if why.is_pruned() { 1 } else { -1 };
                             is_outvoted = why.is_pruned() != (pruned_lead >= 0);
                         }
                         if !is_outvoted && is_more_useful(&why, &last) {
-                            last = why;
+                            last = joined(last, why);
                         }
                     }
                 },
@@ -251,26 +251,23 @@ impl Pool {
                     }
                     Err(why) => {
                         gateway.record_invalid_answer();
-                        Err(ClientError::BadAnswer { endpoint, why })
+                        Err(ClientError::bad_answer(endpoint, why))
                     }
                 }
             }
             Some(Err(status)) => Err(ClientError::of_status(&endpoint, &status)),
-            None => {
-                let silence = gateway.unfinished().unwrap_or_else(|| NO_ANSWER.to_owned());
-                Err(ClientError::Unreachable(format!("{endpoint}: {silence}")))
-            }
+            None => Err(ClientError::of_gateway(&endpoint, gateway.silence(None))),
         }
     }
 
     /// Asks all gateways at the same time. Returns their answers in the order of the gateway list,
     /// without verifying them.
-    pub(crate) async fn ask_all<T, F>(&self, ask: impl Fn(Api) -> F) -> Vec<(String, Result<T, String>)>
+    pub(crate) async fn ask_all<T, F>(&self, ask: impl Fn(Api) -> F) -> Vec<(String, Result<T, GatewayError>)>
     where
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
         let (ask, gateways) = (&ask, self.gateways());
-        let mut answers: Vec<Option<Result<T, String>>> = gateways.iter().map(|_| None).collect();
+        let mut answers: Vec<Option<Result<T, GatewayError>>> = gateways.iter().map(|_| None).collect();
         let asked = gateways.iter().enumerate();
         let mut asked: FuturesUnordered<_> =
             asked.map(|(at, gateway)| async move { (at, gateway.ask(READ_TIMEOUT, ask).await) }).collect();
@@ -284,23 +281,31 @@ impl Pool {
             answers[at] = Some(answer);
         }
         let named = |(gateway, answer): (&Gateway, Option<_>)| {
-            let silence =
-                || gateway.unfinished().unwrap_or_else(|| format!("{NO_ANSWER} within {REPORT_TIMEOUT:?}"));
-            (gateway.url.clone(), answer.unwrap_or_else(|| Err(silence())))
+            (gateway.url.clone(), answer.unwrap_or_else(|| Err(gateway.silence(Some(REPORT_TIMEOUT)))))
         };
         gateways.iter().zip(answers).map(named).collect()
     }
 
     /// The status that each gateway reports.
-    pub(crate) async fn statuses(&self) -> Vec<(String, Result<v1::Status, String>)> {
+    pub(crate) async fn statuses(&self) -> Vec<(String, Result<v1::Status, GatewayError>)> {
         self.ask_all(|mut api: Api| async move { api.get_status(v1::GetStatusRequest {}).await }).await
     }
 }
 
 /// Whether a gateway has said that it cannot or will not give the answer.
 fn is_refusal(error: &ClientError) -> bool {
-    matches!(error, ClientError::TooOld(_) | ClientError::NotFound(_) | ClientError::MayNotRead(_))
-        || error.is_on_its_way()
+    use ClientError::{MayNotRead, NotFound, Pruned, TooOld};
+    matches!(error, TooOld(_) | NotFound(_) | Pruned(_) | MayNotRead(_)) || error.is_on_its_way()
+}
+
+/// The error that replaces `last`. If no gateway answers, it names them all.
+fn joined(last: ClientError, error: ClientError) -> ClientError {
+    match (last, error) {
+        (ClientError::Unreachable(earlier), ClientError::Unreachable(why)) => {
+            ClientError::Unreachable(Failures::from_iter([earlier, why]))
+        }
+        (_, error) => error,
+    }
 }
 
 /// Whether the new `error` should replace the earlier error `last` as the one to report.
@@ -314,7 +319,7 @@ fn is_more_useful(error: &ClientError, last: &ClientError) -> bool {
         // Callers have other ways to read for a key that lacks a right, and a liar must not bar those.
         (ClientError::BadAnswer { .. }, ClientError::MayNotRead(_)) => false,
         // A caught lie must not pass for missing data.
-        (ClientError::NotFound(_), ClientError::BadAnswer { .. }) => false,
+        (ClientError::NotFound(_) | ClientError::Pruned(_), ClientError::BadAnswer { .. }) => false,
         _ => true,
     }
 }

@@ -6,7 +6,7 @@
 
 use super::{PastWrite, WriteKind, predecessor};
 use crate::client::Client;
-use crate::error::{ClientError, first_kept};
+use crate::error::ClientError;
 use crate::read::{BlockReader, Guarantee, VerifiedBlock};
 use futures_util::future::try_join_all;
 use quorate_api::v1;
@@ -161,11 +161,11 @@ impl KeyHistory {
             // Every reachable gateway has pruned the oldest blocks of `low..=top`, and `why` names
             // the lowest block that one of them claims to have. If that claim is missing or false,
             // halving the range finds the block.
-            Err(ClientError::NotFound(why)) if low < top => {
-                self.lack_blocks_below(first_kept(&why).unwrap_or(0).min(top + 1)).await;
+            Err(ClientError::NotFound(why) | ClientError::Pruned(why)) if low < top => {
+                self.lack_blocks_below(why.first_kept().unwrap_or(0).min(top + 1)).await;
                 self.run = (top - low).div_ceil(2);
             }
-            Err(ClientError::NotFound(_)) => self.lack_blocks_below(top + 1).await,
+            Err(ClientError::NotFound(_) | ClientError::Pruned(_)) => self.lack_blocks_below(top + 1).await,
             Err(error) => return Err(error),
         }
         Ok(())

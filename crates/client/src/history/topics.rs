@@ -82,8 +82,10 @@ impl TopicHistory {
             match error {
                 // No reachable gateway has the blocks of the page's oldest entries, but they may have
                 // the rest. Retry with the newer half of the page.
-                ClientError::NotFound(_) if self.page > 1 => self.page = self.page.min(end) / 2,
-                ClientError::NotFound(_) => {
+                ClientError::NotFound(_) | ClientError::Pruned(_) if self.page > 1 => {
+                    self.page = self.page.min(end) / 2
+                }
+                ClientError::NotFound(_) | ClientError::Pruned(_) => {
                     if is_inherited {
                         self.predecessor = predecessor::agreed(&self.client.pool).await;
                     }

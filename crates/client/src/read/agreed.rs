@@ -5,6 +5,7 @@ mod asking;
 use crate::checks::{at_most, named};
 use crate::client::Client;
 use crate::error::Error;
+use crate::failures::Failures;
 use quorate_api::v1;
 use quorate_api::v1::question::What;
 use quorate_types::{FailReason, limits};
@@ -71,7 +72,7 @@ pub struct NoAgreement {
     /// How many members have signed any answer.
     pub members: usize,
     /// What went wrong with the others. May be empty.
-    pub problems: String,
+    pub problems: Failures,
 }
 
 impl NoAgreement {
@@ -86,7 +87,7 @@ impl NoAgreement {
             true => "the answers differ, because the data changes quickly or the answer depends on the time",
             false => "too few members have signed an answer",
         };
-        if self.problems.is_empty() { cause.to_owned() } else { format!("{cause}; {}", self.problems) }
+        Failures::from_iter([cause.into(), self.problems.clone()]).into()
     }
 
     /// What the user can do.
@@ -124,7 +125,7 @@ impl AgreedPager {
     /// Asks all members for one page, again and again until f + 1 agree or the client's timeout passes.
     ///
     /// # Errors
-    /// [`Error::NoAgreement`] at the timeout, or if too many nodes are too old to sign. Also if the client
+    /// [`Error::NoAgreement`] at the timeout, or once too many nodes have refused. Also if the client
     /// may not read the page, or the members have pruned its entries.
     pub async fn page(&mut self, what: What) -> Result<v1::Answer, Error> {
         let (name, after) = match &what {

@@ -8,10 +8,9 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::gateways::{Api, Gateway, Pool, wall_ms};
 use futures_util::future::BoxFuture;
+use quorate_api::v1;
 use quorate_api::v1::read_list_request::{AppScan, List};
-use quorate_api::{Cause, Reason, v1};
 use quorate_types::{StateKey, limits};
-use tonic::{Code, Response, Status};
 
 /// A key of an application or a contract, with its value. Both are proven.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,28 +151,18 @@ impl AppKeys {
     async fn page_of(&self, gateway: &Gateway, least: u64) -> Result<Page, Lack> {
         let (pool, list) = (&self.client.pool, Some(List::App(self.scan.clone())));
         let request = v1::ReadListRequest { list, height: self.heights().first, asked_ms: wall_ms() };
-        let answer = ask(gateway, |api| ask_list(api, request.clone())).await?;
+        let request = &request;
+        let answer = ask(gateway, |mut api: Api| async move { api.read_list(request.clone()).await }).await?;
         let header = answer.proof.as_ref().and_then(|proof| proof.header.as_ref());
         pool.trust.learn(&mut gateway.api(), header.map_or(0, |header| header.epoch)).await;
         let (height, entries, more) =
             verified(pool, &self.scan, request.asked_ms, answer).map_err(|why| forged(gateway, why))?;
         if height < least {
             let why = format!("no gateway that answers has reached block {least}");
-            return Err(ClientError::TooOld(why).into());
+            return Err(ClientError::TooOld(why.into()).into());
         }
         Ok(Page { endpoint: gateway.url.clone(), height, entries, more })
     }
-}
-
-async fn ask_list(mut api: Api, request: v1::ReadListRequest) -> Result<Response<v1::ListPage>, Status> {
-    api.read_list(request).await.map_err(|status| match status.code() {
-        // An earlier node lacks the method, or finds no list in the request.
-        Code::Unimplemented | Code::InvalidArgument => {
-            let why = "its version cannot list the keys of a contract or an application: upgrade the node";
-            Cause::from(Reason::Unsupported).into_status(Code::Unimplemented, why.to_owned())
-        }
-        _ => status,
-    })
 }
 
 /// Returns the height and the entries of `answer`, and whether more follow.

@@ -7,7 +7,8 @@ use super::certified::Offer;
 use super::lists::LIMIT;
 use super::sources::{Lack, Progress, ask, forged, from_any};
 use super::topic::{TopicEntry, listed};
-use crate::error::{ClientError, first_kept};
+use crate::error::ClientError;
+use crate::failures::Failures;
 use crate::gateways::{Api, Gateway, Pool, READ_TIMEOUT, epoch_of};
 use crate::submit::outcome_of;
 use futures_util::StreamExt;
@@ -183,7 +184,7 @@ impl Authors {
 
     async fn learn(&self, gateway: &Gateway, epoch: u64) -> Result<(), ClientError> {
         let silent =
-            || ClientError::Unreachable(format!("{}: it does not send the new members", gateway.url));
+            || ClientError::Unreachable(Failures::of(&gateway.url, "it does not send the new members"));
         self.pool.trust.learn(&mut gateway.api(), epoch).await.then_some(()).ok_or_else(silent)
     }
 }
@@ -206,8 +207,8 @@ fn hints_in(page: &[TopicEntry]) -> Vec<Hint> {
 fn lack(why: ClientError, hints: &[Hint]) -> Lack {
     match &why {
         ClientError::MayNotRead(_) => Lack::NoProof { until: u64::MAX, why },
-        ClientError::NotFound(text) if why.is_pruned() => {
-            let kept = first_kept(text).unwrap_or(u64::MAX);
+        ClientError::Pruned(failures) => {
+            let kept = failures.first_kept().unwrap_or(u64::MAX);
             let last = hints.iter().take_while(|hint| hint.height < kept).last().unwrap_or(&hints[0]);
             Lack::NoProof { until: last.indexes.end, why }
         }

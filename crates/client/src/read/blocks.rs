@@ -8,11 +8,11 @@
 use super::block::VerifiedBlock;
 use super::feed::{Feed, Position, Received, forgery, is_forgery, stray_ledger};
 use super::sources::forged;
-use crate::error::{ClientError, first_kept};
+use crate::error::ClientError;
+use crate::failures::{Failures, GatewayError};
 use crate::gateways::{Api, Gateway, Lacking, Pool, Wait};
-use crate::link::reason;
 use futures_util::future::join_all;
-use quorate_api::{Cause, Reason, v1};
+use quorate_api::{Reason, v1};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -60,7 +60,7 @@ pub(crate) struct BlockReader {
     next_race: u32,
     /// The gateways that have failed to send the next block, by index. They outlast a cancelled call
     /// of `next`, or a caller that often cancels would never get an error.
-    failures: BTreeMap<usize, (Code, String)>,
+    failures: BTreeMap<usize, (Code, Failures)>,
     /// The error for a gateway in `failures` that has sent a false block.
     lie: Option<ClientError>,
     /// The errors for the gateways in `failures` that serve another ledger.
@@ -73,7 +73,7 @@ pub(crate) struct BlockReader {
     /// Whether `failures` has a gateway that the caller chose to leave.
     has_left: bool,
     /// Why the latest stream has failed.
-    last_failure: String,
+    last_failure: Failures,
 }
 
 /// What a gateway says about itself.
@@ -115,7 +115,7 @@ impl BlockReader {
             strays: Vec::new(),
             lacking: Lacking::default(),
             has_left: false,
-            last_failure: String::new(),
+            last_failure: Failures::default(),
         }
     }
 
@@ -173,7 +173,7 @@ impl BlockReader {
     pub(super) fn change_gateway(&mut self) {
         let count = self.gateways.len();
         let Some(gateway) = self.feeds.first().map(|feed| feed.gateway).filter(|_| count > 1) else { return };
-        let why = format!("{}: it is too slow", self.gateways[gateway].url);
+        let why = Failures::of(&self.gateways[gateway].url, "it is too slow");
         self.failures.insert(gateway, (Code::Aborted, why));
         self.feeds.clear();
         (self.turn, self.has_left) = ((gateway + 1) % count, true);
@@ -236,14 +236,15 @@ impl BlockReader {
         }
         self.feeds.remove(at);
         let source = &self.gateways[gateway];
+        let error = GatewayError::of_status(&source.url, status);
         if is_forgery(status) {
-            self.lie = Some(forged(source, reason(&source.url, status)));
+            self.lie = Some(forged(source, error.clone()));
         }
         let ledger = self.pool.root().ledger();
         self.strays
             .extend(stray_ledger(status).map(|found| ClientError::other_ledger(&source.url, found, ledger)));
         self.lacking.count(&ClientError::of_status(&source.url, status));
-        let why = format!("{}: {}", source.url, reason(&source.url, status));
+        let why = Failures::of(&source.url, error);
         self.failures.insert(gateway, (status.code(), why.clone()));
         // If the gateway was racing, it has shown nothing about the others.
         self.next_race = 0;
@@ -253,8 +254,8 @@ impl BlockReader {
         if denials >= self.pool.witnesses() {
             self.forgive();
             self.has_left = false;
-            let lacks_right = Cause::all_in(&why).any(|cause| cause.reason == Reason::MissingRight);
-            return Err(ClientError::MayNotRead(if lacks_right { why + GRANT_BLOCKS } else { why }));
+            let advice = if why.has_reason(Reason::MissingRight) { GRANT_BLOCKS } else { "" };
+            return Err(ClientError::MayNotRead(why.worded(|why| why + advice)));
         }
         self.last_failure = why;
         self.end_round()
@@ -289,8 +290,9 @@ impl BlockReader {
         let others = self.reason();
         let is_pruned = others.is_pruned();
         let error = match self.lie.take() {
-            Some(ClientError::BadAnswer { endpoint, why }) if is_pruned => {
-                ClientError::BadAnswer { endpoint, why: format!("{why}; the others say that {others}") }
+            Some(ClientError::BadAnswer { endpoint, why, .. }) if is_pruned => {
+                let why = format!("{why}; the others say that {others}");
+                ClientError::BadAnswer { endpoint, why, others: others.into() }
             }
             lie => lie.unwrap_or(others),
         };
@@ -301,7 +303,7 @@ impl BlockReader {
     fn reason(&self) -> ClientError {
         let failures = &self.failures;
         let saying = |code| failures.values().filter(move |(said, _)| *said == code).map(|(_, why)| why);
-        let Some(pruned) = saying(Code::OutOfRange).min_by_key(|why| first_kept(why)) else {
+        let Some(pruned) = saying(Code::OutOfRange).min_by_key(|why| why.first_kept()) else {
             let lasting = self.gateways.iter().find_map(|gateway| gateway.tls_problem());
             return ClientError::Unreachable(lasting.unwrap_or_else(|| self.last_failure.clone()));
         };
@@ -309,10 +311,10 @@ impl BlockReader {
         let silent: Vec<&str> = silent.map(|(at, _)| self.gateways[*at].url.as_str()).collect();
         let why = match &silent[..] {
             [] => pruned.clone(),
-            _ => format!("{pruned}; no answer from {}", silent.join(", ")),
+            _ => pruned.clone().worded(|why| format!("{why}; no answer from {}", silent.join(", "))),
         };
         let is_believed = saying(Code::OutOfRange).count() >= self.pool.witnesses();
-        if is_believed { ClientError::pruned(&why) } else { ClientError::Unreachable(why) }
+        if is_believed { ClientError::Pruned(why) } else { ClientError::Unreachable(why) }
     }
 
     /// Ends the race if it has a winner, and asks the other gateways for their heights.

@@ -9,7 +9,7 @@ use quorate_api::{header_from, v1};
 use quorate_crypto::last_linked;
 use quorate_types::Header;
 use std::time::{Duration, Instant};
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 /// How long a new block may take to get a certificate, and the pause between two looks.
 const CERTIFICATE_WAIT: Duration = Duration::from_secs(1);
@@ -83,7 +83,9 @@ async fn chain_from(
 ) -> Result<Option<Vec<v1::CertifiedHeader>>, Status> {
     let mut chain = Vec::new();
     loop {
-        let headers = headers_from(api, height.saturating_add(chain.len() as u64)).await?;
+        let from_height = height.saturating_add(chain.len() as u64);
+        let asked = v1::GetHeadersRequest { from_height, limit: HEADERS };
+        let headers = api.get_headers(asked).await?.into_inner().headers;
         if headers.is_empty() {
             return Ok(None);
         }
@@ -95,20 +97,6 @@ async fn chain_from(
             if is_last {
                 return Ok(Some(chain));
             }
-        }
-    }
-}
-
-async fn headers_from(api: &mut Api, height: u64) -> Result<Vec<v1::CertifiedHeader>, Status> {
-    match api.get_headers(v1::GetHeadersRequest { from_height: height, limit: HEADERS }).await {
-        Err(status) if status.code() == Code::Unimplemented => {}
-        answer => return Ok(answer?.into_inner().headers),
-    }
-    match api.get_block(v1::GetBlockRequest { height, without_outputs: true }).await {
-        Err(status) if status.code() == Code::NotFound => Ok(Vec::new()),
-        answer => {
-            let v1::Block { header, certificate, .. } = answer?.into_inner();
-            Ok(vec![v1::CertifiedHeader { header, certificate, block_bytes: 0 }])
         }
     }
 }

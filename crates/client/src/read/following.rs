@@ -167,9 +167,7 @@ impl Blocks {
     pub(crate) async fn next_shared(&mut self) -> Result<Arc<VerifiedBlock>, ClientError> {
         let step = self.followers.ask(&mut self.follower, self.next.height);
         let block = step.await.map_err(|error| error.for_shared_read())?;
-        self.next
-            .links(&block)
-            .map_err(|why| ClientError::BadAnswer { endpoint: "a gateway".to_owned(), why })?;
+        self.next.links(&block).map_err(|why| ClientError::bad_answer("a gateway", why))?;
         self.next = Position::after(&block);
         Ok(block)
     }

@@ -91,9 +91,10 @@ async fn read_from(
         let first = before.map_or(0, |heights| heights.first);
         let (page, _) = ask(gateway, |api| ask_page(api, List::Keys(scan.clone()), first, wall_ms())).await?;
         if page.height < height {
-            return Err(
-                ClientError::TooOld(format!("no gateway that answers has reached block {height}")).into()
-            );
+            return Err(ClientError::TooOld(
+                format!("no gateway that answers has reached block {height}").into(),
+            )
+            .into());
         }
         let heights = ListHeights::at(page.height).with(before);
         before = Some(heights);

@@ -115,7 +115,7 @@ impl Pager {
     /// [`crate::Lease::from_bytes`] decodes its `value`.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Pager::page`], and if all nodes are too old to list leases.
+    /// Fails in the same cases as [`Pager::page`].
     pub async fn leases(&mut self, scan: KvScan) -> Result<LocalRead, ClientError> {
         self.read(Asked::Held(List::Leases(scan))).await
     }
@@ -177,7 +177,11 @@ impl Pager {
             None => any.await?,
             Some(gateway) => {
                 let same = async {
-                    let answer = gateway.ask(Limit::Stall(READ_TIMEOUT), ask).await.and_then(check);
+                    let answer = gateway
+                        .ask(Limit::Stall(READ_TIMEOUT), ask)
+                        .await
+                        .map_err(String::from)
+                        .and_then(check);
                     answer.map(|answer| (gateway.url.clone(), answer))
                 };
                 tokio::pin!(same);

@@ -55,15 +55,18 @@ impl ProvenEntries {
         let height = read.state.header.height.get();
         let leaf = read.leaf(0).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).unwrap_or(TopicLeaf::EMPTY);
         let Some(hashed) = leaf.length.checked_sub(wanted.since.length) else {
-            return Err(ClientError::TooOld(format!(
-                "the topic has {} entries as of block {height}, but the earlier leaf counts {}",
-                leaf.length, wanted.since.length
-            )));
+            return Err(ClientError::TooOld(
+                format!(
+                    "the topic has {} entries as of block {height}, but the earlier leaf counts {}",
+                    leaf.length, wanted.since.length
+                )
+                .into(),
+            ));
         };
         // With no entries to hash, nothing else would compare the leaves.
         if hashed == 0 && leaf != wanted.since {
             let why = "its certified state shows that the earlier leaf is not one of this topic".to_owned();
-            return Err(ClientError::BadAnswer { endpoint: read.endpoint, why });
+            return Err(ClientError::bad_answer(read.endpoint, why));
         }
         wanted.end = wanted.end.min(leaf.length);
         let are_few = wanted.end.saturating_sub(wanted.from).saturating_mul(HASHED_PER_WANTED) < hashed;

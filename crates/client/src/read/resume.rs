@@ -8,7 +8,7 @@ use super::blocks::BlockReader;
 use super::expiries::Expiries;
 use super::expiring::read_expiring;
 use super::following::{Blocks, Followers};
-use crate::error::{ClientError, first_kept, says_pruned};
+use crate::error::{ClientError, says_pruned};
 use crate::gateways::Pool;
 use quorate_types::LedgerTime;
 use std::fmt;
@@ -93,7 +93,7 @@ pub(super) async fn resume(
 /// Whether `error` concerns only an old block, without which the watch can begin. A gateway that
 /// forges a block which all others have pruned must not stop the watch.
 fn is_missing(error: &ClientError) -> bool {
-    error.is_pruned() || says_pruned(&error.to_string())
+    error.is_pruned() || error.causes().iter().any(says_pruned)
 }
 
 /// Learns `expiries` from the blocks before `from`. Returns the first block that it has read, and why
@@ -119,7 +119,7 @@ async fn read_earlier(
             }
             Ok(None) => break,
             Err(error) if is_missing(&error) => {
-                let claimed = first_kept(&error.to_string()).filter(|kept| *kept > first);
+                let claimed = error.first_kept().filter(|kept| *kept > first);
                 kept_from = claimed.unwrap_or(first.midpoint(known_from) + 1);
             }
             Err(error) => return Err(error),

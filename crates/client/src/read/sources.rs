@@ -1,6 +1,6 @@
 //! Chooses the gateway for a read of many requests, and says why if none can serve it.
 
-use crate::error::{ClientError, first_kept};
+use crate::error::ClientError;
 use crate::gateways::{Api, Gateway, Lacking, Limit, Pool, READ_TIMEOUT, Wait};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -45,14 +45,14 @@ pub(super) async fn ask<T, F>(gateway: &Gateway, request: impl Fn(Api) -> F) -> 
 where
     F: Future<Output = Result<Response<T>, Status>>,
 {
-    let answer = gateway.ask_with_code(Limit::Stall(READ_TIMEOUT), request).await;
-    answer.map_err(|(code, why)| ClientError::of_refusal(&gateway.url, code, &why))
+    let answer = gateway.ask(Limit::Stall(READ_TIMEOUT), request).await;
+    answer.map_err(|error| ClientError::of_gateway(&gateway.url, error))
 }
 
 /// Records that `gateway` has lied, and returns the error for that.
 pub(super) fn forged(gateway: &Gateway, why: impl Into<String>) -> ClientError {
     gateway.record_invalid_answer();
-    ClientError::BadAnswer { endpoint: gateway.url.clone(), why: why.into() }
+    ClientError::bad_answer(&gateway.url, why)
 }
 
 /// Lets a read tell [`from_any`] that its gateway delivers.
@@ -139,11 +139,11 @@ pub(super) fn verdict(pool: &Pool, lacks: Vec<Lack>) -> Lack {
 
 /// It takes `witnesses` gateways to include an honest one. `on_its_way` is the error if a block may still come.
 fn weigh(lacks: Vec<Lack>, witnesses: usize, on_its_way: Option<ClientError>) -> Lack {
-    use ClientError::{BadAnswer, MayNotRead, NotFound, TooOld, Unreachable};
+    use ClientError::{BadAnswer, MayNotRead, NotFound, Pruned, TooOld, Unreachable};
     let agree = |says: fn(&Lack) -> bool| lacks.iter().filter(|lack| says(lack)).count() >= witnesses;
     let has_no_proof = agree(|lack| matches!(lack, Lack::NoProof { .. }));
     let is_forbidden = agree(|lack| matches!(lack, Lack::Failed(MayNotRead(_))));
-    let is_missing = agree(|lack| matches!(lack, Lack::Failed(NotFound(_))));
+    let is_missing = agree(|lack| matches!(lack, Lack::Failed(NotFound(_) | Pruned(_))));
     // A gateway that lists an entry has its block, unless a reopening has removed it. Then no proof will come.
     let is_listed = lacks.iter().any(|lack| matches!(lack, Lack::NoProof { .. }));
     if let Some(error) = on_its_way.filter(|_| !is_listed && !is_forbidden) {
@@ -156,16 +156,16 @@ fn weigh(lacks: Vec<Lack>, witnesses: usize, on_its_way: Option<ClientError>) ->
         Lack::Failed(MayNotRead(_)) if is_forbidden => Some((2, 0)),
         Lack::NoProof { until, .. } => Some((3, *until)),
         Lack::Failed(TooOld(_)) if !is_missing => Some((4, 0)),
-        Lack::Failed(error @ NotFound(why)) if error.is_pruned() => Some((5, first_kept(why).unwrap_or(0))),
+        Lack::Failed(Pruned(why)) => Some((5, why.first_kept().unwrap_or(0))),
         Lack::Failed(_) => None,
     };
     let (telling, others): (Vec<_>, Vec<_>) = lacks.into_iter().partition(|lack| rank(lack).is_some());
     telling.into_iter().min_by_key(rank).unwrap_or_else(|| {
         let why = |lack: Lack| match lack.into_error() {
             Unreachable(why) => why,
-            other => other.to_string(),
+            other => other.into(),
         };
-        Unreachable(Vec::from_iter(others.into_iter().map(why)).join("; ")).into()
+        Unreachable(others.into_iter().map(why).collect()).into()
     })
 }
 
@@ -175,14 +175,14 @@ mod tests {
 
     #[test]
     fn one_liar_neither_hides_its_lie_nor_widens_what_is_unproven() {
-        let lie = || ClientError::BadAnswer { endpoint: String::new(), why: String::new() }.into();
-        let no_proof = |until| Lack::NoProof { until, why: ClientError::pruned("") };
-        let pruned = || ClientError::pruned("").into();
+        let lie = || ClientError::bad_answer("", "").into();
+        let no_proof = |until| Lack::NoProof { until, why: ClientError::Pruned("".into()) };
+        let pruned = || ClientError::Pruned("".into()).into();
         let found = weigh(vec![pruned(), lie(), no_proof(5), pruned()], 2, None);
         assert!(matches!(found, Lack::Failed(ClientError::BadAnswer { .. })), "{found:?}");
         let found = weigh(vec![lie(), no_proof(u64::MAX), no_proof(5)], 2, None);
         assert!(matches!(found, Lack::NoProof { until: 5, .. }), "{found:?}");
-        let found = weigh(vec![ClientError::MayNotRead(String::new()).into()], 2, None);
+        let found = weigh(vec![ClientError::MayNotRead("".into()).into()], 2, None);
         assert!(matches!(found, Lack::Failed(ClientError::Unreachable(_))), "{found:?}");
     }
 }

@@ -4,6 +4,7 @@ use super::lists::LIMIT;
 use super::scan::ask_local;
 use super::sources::{ask, forged};
 use crate::error::ClientError;
+use crate::failures::Failures;
 use crate::gateways::{Gateway, wall_ms};
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::{Query, TopicRead};
@@ -23,8 +24,8 @@ pub struct TopicEntry {
     pub id: TransactionId,
     /// The height of the block that contains transaction `id`.
     pub height: u64,
-    /// The client that signed transaction `id`. `None` if it is unproven, and the gateway's software
-    /// is too old to report senders.
+    /// The client that signed transaction `id`. `None` if it is unproven, and the gateway has not
+    /// named it.
     pub sender: Option<PublicKey>,
     pub(super) unproven: &'static [&'static str],
 }
@@ -61,7 +62,10 @@ pub(super) async fn listed(
     let query = Query::TopicRead(TopicRead { topic: topic.to_vec(), from, limit });
     let entries = ask(gateway, |api| ask_local(api, query.clone(), wall_ms())).await?.topic_entries;
     if entries.is_empty() {
-        return Err(ClientError::TooOld(format!("{}: it does not have entry {from} yet", gateway.url)));
+        return Err(ClientError::TooOld(Failures::of(
+            &gateway.url,
+            format!("it does not have entry {from} yet"),
+        )));
     }
     if entries.len() > limit as usize || !indexes.zip(&entries).all(|(index, entry)| entry.index == index) {
         return Err(forged(gateway, "it sends other entries than requested"));

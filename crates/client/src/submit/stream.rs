@@ -1,7 +1,7 @@
 //! The stream that carries transactions to one gateway, and their outcomes back.
 
+use crate::failures::GatewayError;
 use crate::gateways::{Gateway, Trust, epoch_of};
-use crate::link::reason;
 use quorate_api::v1;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -37,7 +37,7 @@ impl SubmitStream {
         while let Some(first) = transactions.recv().await {
             let why = match self.open(first, &mut transactions).await {
                 Ok(()) => return,
-                Err(status) => reason(&self.url, &status),
+                Err(status) => GatewayError::of_status(&self.url, &status).message,
             };
             // The queued transactions were meant for the stream that closed. Discard them: the
             // `Closed` event makes the submit task send them to another gateway.

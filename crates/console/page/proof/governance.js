@@ -67,7 +67,7 @@ function accessDeed(change) {
     case "addApplication":
       return { verb: "add", subject: `the application ${change.name}` };
     case "upgradeApplication":
-      return { verb: "upgrade", subject: `the application ${change.name} for good, which stops older proxies` };
+      return { verb: "upgrade", subject: `the application ${change.name} for good` };
     case "deployContract":
       return aboutContract(change.replaces ? "upgrade" : "deploy", change.name, [
         [`with ${exactSize(change.module.bytes)} of code, whose SHA-256 is `, wholeHash(change.module.hash)],

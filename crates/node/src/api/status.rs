@@ -22,7 +22,8 @@ use tonic::Status;
 impl Service {
     /// Builds the status report: the replica's progress, its connections to peers, and the ledger's
     /// limits. Anybody may ask for it, so it has nothing from the transactions of a private ledger.
-    #[expect(deprecated, reason = "older clients read the old fields")]
+    // Until 0.6: `base`, `stable` and `custody`, which the commands of release 0.4 read.
+    #[expect(deprecated, reason = "release 0.4 reads only the old fields")]
     pub(crate) fn status(&self, published: &Published) -> v1::Status {
         let shared = &self.shared;
         let members = shared.trust.members();
@@ -184,7 +185,10 @@ impl Service {
             // P6: the ledger admits no other data directory for a pair's primary.
             (why::NOT_ADMITTED, NOT_ADMITTED.to_owned())
         } else {
-            (why::NOT_ADMITTED, format!("{NOT_ADMITTED}{TO_ADMIT}quorate node recover --dir DIR --key FILE"))
+            (
+                why::NOT_ADMITTED,
+                format!("{NOT_ADMITTED}; to admit it, run: quorate node recover --dir DIR --key FILE"),
+            )
         }
     }
 
@@ -301,17 +305,10 @@ fn timer_name(timer: WaitTimer) -> &'static str {
 pub(crate) const QUARANTINED: &str =
     "its ledger contradicts a certificate, so it answers no reads: see its log";
 
-/// Part of the status of a learner that will vote in the next epoch, because the members have
-/// admitted its data directory. In the status, this text is followed by the height at which the
-/// learner starts to vote.
-pub const VOTES_FROM: &str = "votes with this store from block";
+const VOTES_FROM: &str = "votes with this store from block";
 
 /// Why a learner with a new data directory does not vote.
 pub const NOT_ADMITTED: &str = "its data directory is not admitted to vote";
-
-/// In the status of a learner with a new data directory, this text stands between the cause and the
-/// command that mends it.
-pub const TO_ADMIT: &str = "; to admit it, run: ";
 
 /// What a node of a reopened ledger says while its data directory is empty (O6).
 pub const LACKS_OPENING: &str = "waits for a member that has the state with which this ledger was reopened";

@@ -5,7 +5,7 @@ use super::{Error, StartError, Store};
 use crate::judge::Source;
 use quorate_client::governance::statuses;
 use quorate_client::{Blocks, Client, ClientError, Denial, Outcome, SignFault, transaction_id};
-use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head, max_payload};
+use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head, Output, max_payload};
 use quorate_types::roles::{KeyRange, Rights, RoleKey};
 use quorate_types::{
     ErrorCode, Seq, SignedTransaction, StateKey, Transaction, TransactionId, TransactionResult, raise, rules,
@@ -19,23 +19,21 @@ const CANCEL_PAUSE: Duration = Duration::from_secs(5);
 /// if any, may write in `scope`.
 pub(super) async fn check(client: &Client, scope: &KeyRange) -> Result<(), StartError> {
     let unreadable = |error| match error {
-        ClientError::MayNotRead(why) => StartError::MayNotRead(why),
+        ClientError::MayNotRead(why) => StartError::MayNotRead(why.into()),
         error => StartError::Ledger(error.to_string()),
     };
     let added = RoleKey::Application(APP).to_bytes();
-    let keys = [StateKey::Of("", &added[1..]), StateKey::RulesVersion(raise::LEDGER)];
-    let read = match client.read_current(&keys).await {
+    let read = match client.read_current(&[StateKey::Of("", &added[1..])]).await {
         Err(ClientError::TooOld(_)) if client.access().newest().await.is_ok_and(|at| at.height == 0) => {
-            return Err(StartError::NoCoord { needs_raise: true });
+            return Err(StartError::NoCoord);
         }
         read => read.map_err(unreadable)?,
     };
     if read.leaf(0).is_none() {
-        let needs_raise = !rules_in(read.leaf(1)).built_ins.contains(&APP);
-        return Err(StartError::NoCoord { needs_raise });
+        return Err(StartError::NoCoord);
     }
     if let Err(ClientError::MayNotRead(why)) = client.block(read.state.header.height.get()).await {
-        return Err(StartError::MayNotRead(why));
+        return Err(StartError::MayNotRead(why.into()));
     }
     let Some(key) = client.public_key() else { return Ok(()) };
     let rights = client.access().client_rights(key).await.map_err(unreadable)?;
@@ -105,11 +103,8 @@ impl Ledger for Client {
         Ok((transaction_id(&signed.transaction), signed))
     }
 
-    async fn sign_again(
-        &self,
-        bundle: &SignedTransaction,
-    ) -> Result<(TransactionId, SignedTransaction), Unsigned> {
-        self.sign_bundle(bundle.transaction.payload.clone()).await
+    fn payload(bundle: &SignedTransaction) -> &[u8] {
+        &bundle.transaction.payload
     }
 
     async fn send(&self, bundle: &SignedTransaction) -> Fate {
@@ -122,6 +117,10 @@ impl Ledger for Client {
         match outcome {
             Ok(Outcome::Expired(_) | Outcome::Superseded(_)) => Fate::Void,
             Ok(Outcome::Refused { code: ErrorCode::Unregistered, .. }) => Fate::Unregistered,
+            Ok(Outcome::Failed(proven)) if proven.withheld.is_some() => {
+                let outcomes = Output::from_bytes(proven.output()).map(|output| output.outcomes);
+                Fate::Forbidden(outcomes.iter().flatten().map(|one| one.code == Code::Denied).collect())
+            }
             Ok(Outcome::Committed(proven) | Outcome::Failed(proven)) => {
                 Fate::Executed(proven.verified.height.get())
             }

@@ -147,7 +147,7 @@ fn read_blocks(ledger: &Ledger<'_>, last: u64) -> Result<bool, String> {
     let client = client.with_timeout(BLOCK_PATIENCE);
     for height in history.first_block..=last {
         match ledger.runtime.block_on(client.block(height)) {
-            Ok(_) | Err(ClientError::NotFound(_)) => {}
+            Ok(_) | Err(ClientError::NotFound(_) | ClientError::Pruned(_)) => {}
             Err(wrong @ ClientError::BadAnswer { .. }) => return Err(format!("block {height}: {wrong}")),
             // The other members may have pruned the damaged block.
             Err(_) if ledger.net.count_logged(CHANGED, "no peer has supplied block") > 0 => {}

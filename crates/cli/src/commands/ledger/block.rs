@@ -82,7 +82,7 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
     let newest = match client.block(0).await {
         Ok(block) => block.header.height.get(),
         // No gateway has any blocks, so the list is empty.
-        Err(quorate_client::ClientError::NotFound(_)) => 0,
+        Err(quorate_client::ClientError::NotFound(_) | quorate_client::ClientError::Pruned(_)) => 0,
         Err(error) => return Err(error.into()),
     };
     let begins_there = from.is_some();

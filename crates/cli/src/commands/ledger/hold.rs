@@ -226,7 +226,7 @@ fn failure(error: LeaseError) -> Failure {
 /// Describes the client's problem with TLS, if it has one, and its fix.
 fn tls_problem(client: &Client) -> Option<String> {
     let why = client.tls_problem()?;
-    Some(tls_fix(&why).map_or_else(|| why.clone(), |fix| format!("{why}\n  fix: {fix}")))
+    Some(tls_fix(&why).map_or_else(|| why.to_string(), |fix| format!("{why}\n  fix: {fix}")))
 }
 
 /// Writes `text` to stderr. The write runs on a separate thread, because a stopped terminal or a

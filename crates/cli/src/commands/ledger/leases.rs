@@ -61,14 +61,7 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit, consis
             read.answer.entries.retain(|entry| entry.expires_ms > Some(now));
             Ok(read)
         };
-        some_keys(scan, held).await.map_err(|failure| {
-            match failure.has_reason(quorate_client::Reason::Unsupported) {
-                true => failure
-                    .what("the replicas that answer are too old to list locks")
-                    .only_fix("upgrade them; or ask for one lock: quorate lease show NAME"),
-                false => failure,
-            }
-        })
+        some_keys(scan, held).await
     };
     let lister = Lister::new(&client, consistency.is_agreed()).await?;
     let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.entries).await?;

@@ -20,10 +20,8 @@ use documents::{ListedTopic, TOPIC_APPEND, TOPIC_LIST, TOPIC_READ, TOPIC_WATCH};
 use quorate_api::json::Bytes;
 use quorate_client::sealed::Name;
 use quorate_client::v1::question::What;
-use quorate_client::v1::read_local_request::{Query, TopicList, TopicPage};
-use quorate_client::{
-    ClientError, ErrorCode, Guarantee, LocalRead, Operation, OperationOutput, Pager, TopicLeaf, v1,
-};
+use quorate_client::v1::read_local_request::TopicPage;
+use quorate_client::{Guarantee, Operation, OperationOutput, TopicLeaf, v1};
 use read::Read;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -127,9 +125,6 @@ pub(crate) enum Topic {
     },
 }
 
-/// Older node versions return at most this many topics.
-const FIRST_TOPICS: u32 = 1_000;
-
 pub(crate) async fn run(context: &Context, command: Topic) -> Result {
     match command {
         Topic::Append { topic, entry, file, lines, seal, fence, write: how } => {
@@ -190,22 +185,6 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
     }
 }
 
-/// Reads a page of topics from a node that runs an older release. That node can list only the first
-/// `FIRST_TOPICS` topics.
-async fn first_topics(pager: &mut Pager, asked: TopicPage) -> Result<LocalRead> {
-    let TopicPage { prefix, after, .. } = asked;
-    let list = TopicList { prefix, limit: FIRST_TOPICS };
-    let mut read = pager.page(Query::TopicList(list)).await?;
-    let topics = &mut read.answer.topics;
-    let is_full = topics.len() >= FIRST_TOPICS as usize;
-    topics.retain(|topic| after.is_empty() || topic.topic > after);
-    if is_full && topics.is_empty() {
-        let why = format!("{}: its version lists only the first {FIRST_TOPICS} topics", read.endpoint);
-        return Err(ClientError::Unreachable(why).into());
-    }
-    Ok(read)
-}
-
 async fn list(
     context: &Context,
     prefix: Vec<u8>,
@@ -223,12 +202,7 @@ async fn list(
         TopicPage { prefix: prefix.clone(), after, limit }
     };
     let ask = async |lister: &mut Lister, asked: TopicPage| {
-        let mut read = match (lister.page(What::Topics(asked.clone())).await, lister) {
-            (Err(failure), Lister::Local(pager)) if failure.code == ErrorCode::Unreachable => {
-                first_topics(pager, asked).await?
-            }
-            (read, _) => read?,
-        };
+        let mut read = lister.page(What::Topics(asked)).await?;
         read.answer.topics.retain(|topic| !(skips_empty && topic.topic.is_empty()));
         Ok(read)
     };

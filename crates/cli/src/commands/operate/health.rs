@@ -9,7 +9,7 @@ use crate::failure::{Failure, Result};
 use crate::outcome::committed;
 use crate::schema::{ALL_UNPROVEN, Document};
 use futures_util::future::join_all;
-use quorate_client::condition::{Condition, alarm};
+use quorate_client::condition::alarm;
 use quorate_client::{Client, ErrorCode, Operations, Outcome, v1};
 use serde::Serialize;
 use std::time::Instant;
@@ -125,8 +125,7 @@ pub(crate) async fn run(context: &Context, deep: bool) -> Result<u8> {
 }
 
 /// Whether the replica that sent `report` accepts transactions. The `/readyz` endpoint applies the
-/// same rule. The function checks `state` as well as `not_ready`, because older releases never set
-/// `not_ready`.
+/// same rule.
 fn is_ready(report: &Report) -> bool {
     report.answer.as_ref().is_ok_and(|status| {
         ["normal", "standby"].contains(&status.state.as_str()) && status.not_ready.is_empty()
@@ -136,7 +135,7 @@ fn is_ready(report: &Report) -> bool {
 /// V14: whether fewer than `weak` replicas report bad service. The primary that causes it calls itself ready.
 fn is_served(reports: &[Report], weak: usize) -> bool {
     let statuses = reports.iter().filter_map(|report| report.answer.as_ref().ok());
-    statuses.filter_map(|status| Condition::of(status).alarm(alarm::BAD_SERVICE)).count() < weak
+    statuses.filter_map(|status| status.alarm(alarm::BAD_SERVICE)).count() < weak
 }
 
 /// Why a replica accepts no transactions.
@@ -145,7 +144,7 @@ fn why_not(status: &v1::Status) -> &str {
 }
 
 fn node(report: &Report) -> Readiness {
-    let why = report.answer.as_ref().map_or_else(String::as_str, why_not);
+    let why = report.answer.as_ref().map_or_else(|why| &*why.message, why_not);
     Readiness {
         api: report.endpoint.clone(),
         node: report.name.clone(),

@@ -60,8 +60,7 @@ pub(crate) enum Command {
     },
     /// Approve a raise of the rules, and print the approval, to be sent as a file
     ///
-    /// Files are needed only if the ledger has no operators, or if its nodes are too old to hold a
-    /// proposal. Otherwise, use `rules propose`.
+    /// Files are needed only if the ledger has no operators. Otherwise, use `rules propose`.
     #[command(after_help = "Each approval includes those that it was given:\n  quorate rules approve --key \
                             first.pem > first.txt\n  quorate rules show first.txt\n  quorate rules approve \
                             first.txt --key second.pem > second.txt\n  quorate rules raise second.txt --key \

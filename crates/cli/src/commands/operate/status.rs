@@ -214,8 +214,11 @@ fn changes(survey: &Survey) -> Vec<String> {
 fn remarks(report: &Report, is_stuck: bool) -> Vec<String> {
     let status = match &report.answer {
         Ok(status) => status,
-        Err(why) if report.is_refused() => return vec![format!("{why}; {}", unreachable_fix(why))],
-        Err(why) => return vec![why.clone()],
+        Err(why) if report.is_refused() => {
+            let fix = unreachable_fix(&quorate_client::Failures::of(&report.endpoint, why.clone()));
+            return vec![format!("{why}; {fix}")];
+        }
+        Err(why) => return vec![why.to_string()],
     };
     let why = match cause_of(status) {
         cause if is_stuck && cause != status.why => format!("{cause}; to see what to do, run: quorate why"),
@@ -258,7 +261,6 @@ fn rules(status: &v1::Status) -> String {
 /// Builds the table row for one replica. `view` is the epoch and view in which most replicas vote.
 /// The row says "primary" only for the primary of that view. If a replica is the primary of some
 /// other view, its row says "backup".
-#[expect(deprecated, reason = "older nodes send only the old fields")]
 fn row(report: &Report, view: Option<(u64, u64)>, down: &BTreeSet<String>) -> Vec<(Tone, String)> {
     let plain = |text: &str| (Tone::Plain, text.to_owned());
     let tone = match report.state() {
@@ -284,7 +286,7 @@ fn row(report: &Report, view: Option<(u64, u64)>, down: &BTreeSet<String>) -> Ve
     }
     row[3] = plain(&status.view.to_string());
     row[4] = plain(&status.executed.to_string());
-    row[5] = plain(&status.stable.to_string());
+    row[5] = plain(&status.local_checkpoint.to_string());
     row[6] = (if connected < all { Tone::Warning } else { Tone::Plain }, format!("{connected}/{all}"));
     row[8] = plain(&rules(status));
     row

@@ -4,7 +4,7 @@
 use super::Finding;
 use super::snapshot::{Snapshot, index};
 use crate::diagnosis::pair::reopen_command;
-use quorate_client::condition::{Condition, alarm};
+use quorate_client::condition::alarm;
 use quorate_client::v1::Alarm;
 
 const TWO_HISTORIES: &str = "two-histories";
@@ -18,7 +18,7 @@ impl Snapshot<'_> {
     fn of_fork(&self) -> Option<Finding> {
         let forks: Vec<_> = self
             .statuses()
-            .filter_map(|status| Some((index(status.member), Condition::of(status).alarm(alarm::FORK)?)))
+            .filter_map(|status| Some((index(status.member), status.alarm(alarm::FORK)?)))
             .collect();
         // One faulty member of a cluster must not make the operators stop all of them.
         let faults = (2 * self.quorum).saturating_sub(self.names.len() + 1);
@@ -47,8 +47,7 @@ impl Snapshot<'_> {
         let is_behind = |state: &str| ["catching-up", "learner", "starting", "standby"].contains(&state);
         let stable = self.statuses().map(|status| status.stable_checkpoint).max()?;
         let mut reached = self.statuses().map(|status| status.executed.max(status.committed)).max()?;
-        let mut kept: Vec<_> =
-            self.statuses().filter_map(|status| Condition::of(status).alarm(alarm::KEPT_AHEAD)).collect();
+        let mut kept: Vec<_> = self.statuses().filter_map(|status| status.alarm(alarm::KEPT_AHEAD)).collect();
         kept.sort_by_key(|kept| kept.height);
         for kept in &kept {
             if kept.height <= reached.saturating_add(1) {

@@ -3,9 +3,10 @@
 use super::Finding;
 use super::snapshot::{Snapshot, index, indexes};
 use crate::diagnosis::quorum::cause_of;
-use crate::failure::{is_silence, unreachable_fix};
-use quorate_client::condition::{Condition, alarm, obstacle, why};
+use crate::failure::unreachable_fix;
+use quorate_client::condition::{alarm, obstacle, why};
 use quorate_client::v1;
+use quorate_node::outdated_release;
 
 pub(super) fn finding(member: usize, phase: &str, cause: String, action: String) -> Finding {
     Finding { replica: Some(member), phase: phase.to_owned(), cause, action }
@@ -16,8 +17,12 @@ impl Snapshot<'_> {
     pub(super) fn of_member(&self, member: usize) -> Option<Finding> {
         let name = self.names[member];
         let Some(waits) = self.waits(member) else { return self.of_silent(member) };
+        if let Some(why) = waits.status.as_ref().and_then(|status| outdated_release(&status.version)) {
+            let action = format!("upgrade {name}: see docs/operate/upgrading.md");
+            return Some(finding(member, "outdated", format!("{name} is too old: {why}"), action));
+        }
         let why = waits.status.as_ref().map(cause_of).unwrap_or_default();
-        let kind = waits.status.as_ref().map(|status| Condition::of(status).why).unwrap_or_default();
+        let kind = waits.status.as_ref().map(|status| &*status.why_kind).unwrap_or_default();
         let (cause, action) = match self.state(member) {
             _ if waits.status.as_ref().is_some_and(|status| status.sealed) => (
                 format!("{name} is an archive: its data directory is sealed, so it serves only old blocks"),
@@ -123,12 +128,12 @@ impl Snapshot<'_> {
                 format!("to find out whether {name} runs, add its client API to --endpoint"),
             ),
             (Some(Ok(_)), _) => return None,
-            (Some(Err(why)), false) if !is_silence(why) => (
+            (Some(Err(why)), false) if !why.is_silence() => (
                 "api",
                 format!("the client API of {name} refuses this client ({why}), {reaches}"),
                 unreachable_fix(why).to_owned(),
             ),
-            (Some(Err(why)), true) if !is_silence(why) => (
+            (Some(Err(why)), true) if !why.is_silence() => (
                 "unheard",
                 format!(
                     "the client API of {name} refuses this client ({why}), and no replica that answered \
@@ -171,10 +176,10 @@ impl Snapshot<'_> {
         let mut findings = Vec::new();
         for (member, waits) in self.answered() {
             let Some(status) = &waits.status else { continue };
-            for alarm in Condition::of(status).alarms {
+            for alarm in &status.alarm_details {
                 let (phase, action) = advice(&alarm.kind);
                 let cause = format!("{}: {}", self.names[member], alarm.text);
-                let action = past_obstacle(status, &alarm).unwrap_or_else(|| action.to_owned());
+                let action = past_obstacle(status, alarm).unwrap_or_else(|| action.to_owned());
                 findings.push(finding(member, phase, cause, action));
             }
         }

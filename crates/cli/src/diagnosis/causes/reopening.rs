@@ -4,7 +4,7 @@ use super::Finding;
 use super::snapshot::{Snapshot, index};
 use crate::diagnosis::pair::REOPEN_ALL;
 use crate::escape::shell_word;
-use quorate_client::condition::{Condition, why};
+use quorate_client::condition::why;
 
 /// The page that explains the command.
 const PAGE: &str = "docs/operate/disaster.md";
@@ -31,9 +31,9 @@ impl Snapshot<'_> {
 
     /// The members that are learners because their data directories lack votes.
     pub(super) fn with_lost_votes(&self) -> Vec<usize> {
-        let lost = self.statuses().filter(|status| {
-            status.state == "learner" && !status.sealed && Condition::of(status).why != why::ADMITTED
-        });
+        let lost = self
+            .statuses()
+            .filter(|status| status.state == "learner" && !status.sealed && status.why_kind != why::ADMITTED);
         lost.map(|status| index(status.member)).collect()
     }
 

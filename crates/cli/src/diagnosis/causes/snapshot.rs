@@ -4,9 +4,8 @@
 use crate::diagnosis::pair::Pair;
 use crate::diagnosis::quorum::{Answered, TwoResults, Voters};
 use crate::diagnosis::survey::{Report, Roster, Survey};
-use crate::failure::is_silence;
 use futures_util::future::{join, join_all};
-use quorate_client::v1;
+use quorate_client::{Failures, GatewayError, v1};
 use quorate_proof::TrustRoot;
 use std::collections::BTreeMap;
 
@@ -35,9 +34,9 @@ pub(super) struct Snapshot<'n> {
     pub(super) window: u64,
     /// Each member's answer. An entry is `None` if the member was not queried, and holds an error
     /// if the query failed.
-    pub(super) answers: Vec<Option<Result<v1::Waits, String>>>,
+    pub(super) answers: Vec<Option<Result<v1::Waits, Failures>>>,
     /// Why a member gave only its public status, if one did.
-    pub(super) withheld: Option<String>,
+    pub(super) withheld: Option<GatewayError>,
     /// The block for which replicas computed different results.
     pub(super) two_results: Option<TwoResults<'n>>,
     /// The state of the pair, if the members are one.
@@ -54,9 +53,9 @@ pub(super) struct Snapshot<'n> {
 #[derive(Clone)]
 pub(crate) struct Round {
     /// The address and the answer of each gateway.
-    pub(crate) answers: Vec<(String, Result<v1::Waits, String>)>,
+    pub(crate) answers: Vec<(String, Result<v1::Waits, GatewayError>)>,
     /// Why a gateway gave only its public status, if one did.
-    pub(crate) withheld: Option<String>,
+    pub(crate) withheld: Option<GatewayError>,
 }
 
 impl Round {
@@ -65,7 +64,7 @@ impl Round {
         let (mut answers, mut withheld) = (Vec::new(), None);
         for ((endpoint, waits), (_, status)) in asked.into_iter().flat_map(|(a, b)| a.into_iter().zip(b)) {
             let waits = match (waits, status) {
-                (Err(why), Ok(status)) if !is_silence(&why) => {
+                (Err(why), Ok(status)) if !why.is_silence() => {
                     withheld = Some(why);
                     Ok(public_waits(status))
                 }
@@ -82,7 +81,7 @@ impl<'n> Snapshot<'n> {
     pub(super) fn new(trust: &'n TrustRoot, roster: &Roster, reports: &[Report], round: Round) -> Self {
         let members = trust.members();
         let names: Vec<&str> = members.iter().map(|(_, member)| member.name.as_str()).collect();
-        let mut answers: Vec<Option<Result<v1::Waits, String>>> = vec![None; names.len()];
+        let mut answers: Vec<Option<Result<v1::Waits, Failures>>> = vec![None; names.len()];
         let mut errors = BTreeMap::new();
         for (endpoint, waits) in round.answers {
             let status = waits.clone().map(|waits| waits.status.unwrap_or_default());
@@ -91,7 +90,7 @@ impl<'n> Snapshot<'n> {
                     // A replica that has missed the end of an epoch still reports its former index.
                     let Some(at) = names.iter().position(|name| *name == status.node) else { continue };
                     let status = Some(v1::Status { member: u32::try_from(at).unwrap_or(u32::MAX), ..status });
-                    answers[at] = Some(waits.map(|waits| v1::Waits { status, ..waits }));
+                    answers[at] = waits.ok().map(|waits| Ok(v1::Waits { status, ..waits }));
                 }
                 Err(why) => _ = errors.insert(endpoint, why),
             }
@@ -99,17 +98,17 @@ impl<'n> Snapshot<'n> {
         let not_asked = roster.not_asked(reports);
         for (name, answer) in names.iter().zip(&mut answers).filter(|(_, answer)| answer.is_none()) {
             // A member without a known address gets the errors of all gateways without a known member.
-            let errors_of = |name: Option<&str>| -> Vec<String> {
+            let errors_of = |name: Option<&str>| -> Vec<Failures> {
                 let reports = reports.iter().filter(|report| report.name.as_deref() == name);
                 let why = reports.filter_map(|report| {
                     let why = errors.get(&report.endpoint).or(report.answer.as_ref().err())?;
-                    Some(format!("{}: {why}", report.endpoint))
+                    Some(Failures::of(&report.endpoint, why.clone()))
                 });
                 why.collect()
             };
             let own = errors_of(Some(name));
             let why = if own.is_empty() && !not_asked.contains(name) { errors_of(None) } else { own };
-            *answer = (!why.is_empty()).then(|| Err(why.join("; ")));
+            *answer = (!why.is_empty()).then(|| Err(why.into_iter().collect()));
         }
         let mut snapshot = Self {
             names,
@@ -143,7 +142,7 @@ impl<'n> Snapshot<'n> {
 
     /// Whether `member` was asked in vain, and no other member receives messages from it.
     pub(super) fn is_down(&self, member: usize) -> bool {
-        let is_silent = matches!(self.answers.get(member), Some(Some(Err(why))) if is_silence(why));
+        let is_silent = matches!(self.answers.get(member), Some(Some(Err(why))) if why.is_silence());
         self.names.get(member).is_some_and(|name| self.stopped.contains_key(*name))
             || (is_silent && self.heard_by(member).next().is_none())
     }
@@ -257,8 +256,7 @@ pub(crate) fn public_waits(status: v1::Status) -> v1::Waits {
         connected: peer.connected,
         heard_ms: Some(0),
     };
-    #[expect(deprecated, reason = "older nodes send only the old fields")]
-    let requests = status.custody;
+    let requests = status.pool_requests;
     v1::Waits {
         requests,
         links: status.peers.iter().map(link).collect(),

@@ -1,9 +1,15 @@
 use super::snapshot::{SILENCE_LIMIT_MS, index};
 use super::*;
-use quorate_client::v1;
+use quorate_client::condition::why;
+use quorate_client::{Failures, GatewayError, v1};
 use std::collections::BTreeMap;
 
 const NAMES: [&str; 4] = ["node0", "node1", "node2", "node3"];
+
+fn failed(error: &str) -> Failures {
+    let url = "https://a:1";
+    Failures::of(url, GatewayError::of_status(url, &tonic::Status::unavailable(error)))
+}
 
 /// Four members that all vote, receive each other's messages, and wait for nothing.
 fn healthy() -> Snapshot<'static> {
@@ -38,7 +44,7 @@ impl Snapshot<'_> {
 
     /// Makes a member look dead: it does not answer, and the others receive nothing from it.
     fn kill(&mut self, member: usize) {
-        self.answers[member] = Some(Err("tcp connect error".to_owned()));
+        self.answers[member] = Some(Err(failed("tcp connect error")));
         for other in (0..4).filter(|other| *other != member) {
             if self.waits(other).is_some() {
                 self.cut(other, member);
@@ -115,7 +121,7 @@ fn a_member_that_is_down_differs_from_one_whose_api_is_down() {
     assert_eq!(snapshot.found(Commits::Flow), [found("node2", "down")]);
     assert_eq!(snapshot.voting(), 3);
     let mut snapshot = healthy();
-    snapshot.answers[2] = Some(Err("timed out".to_owned()));
+    snapshot.answers[2] = Some(Err(failed("timed out")));
     let finding = snapshot.only(Commits::Flow);
     assert_eq!(finding.phase, "api");
     assert!(finding.cause.contains("timed out") && finding.cause.contains("node0, node1 and node3"));
@@ -318,7 +324,7 @@ fn a_member_that_was_not_asked_does_not_count_as_down() {
 #[test]
 fn a_member_that_refuses_this_client_does_not_count_as_down() {
     let mut snapshot = healthy();
-    snapshot.answers[2] = Some(Err("https://a:1: invalid peer certificate: UnknownIssuer".to_owned()));
+    snapshot.answers[2] = Some(Err(failed("invalid peer certificate: UnknownIssuer")));
     let finding = snapshot.only(Commits::Flow);
     assert!(finding.phase == "api" && finding.action.contains("--tls-trust"), "{finding:?}");
     assert_eq!((snapshot.voting(), snapshot.wake(&[2]).contains("start")), (4, false));
@@ -370,7 +376,7 @@ fn a_member_that_left_a_view_alone_is_named() {
 fn a_member_with_an_admitted_new_store_only_has_to_wait() {
     let mut snapshot = healthy();
     snapshot.answers[1] = Some(Ok(waits(1, "learner")));
-    snapshot.of(1).status.as_mut().unwrap().why = format!("{} 385 on", quorate_node::VOTES_FROM);
+    snapshot.of(1).status.as_mut().unwrap().why_kind = why::ADMITTED.to_owned();
     assert_eq!(snapshot.only(Commits::Flow).action, "wait");
 }
 
@@ -378,10 +384,10 @@ fn a_member_with_an_admitted_new_store_only_has_to_wait() {
 fn a_new_store_needs_admission_and_one_with_lost_votes_needs_its_disk() {
     let mut snapshot = healthy();
     snapshot.answers[1] = Some(Ok(waits(1, "learner")));
-    snapshot.of(1).status.as_mut().unwrap().why = "its data directory is not admitted to vote".to_owned();
+    snapshot.of(1).status.as_mut().unwrap().why_kind = why::NOT_ADMITTED.to_owned();
     let new = snapshot.only(Commits::Flow);
     assert!(new.action.contains("quorate node recover") && !new.action.contains("move"), "{new:?}");
-    snapshot.of(1).status.as_mut().unwrap().why = "Q0807: other members have votes".to_owned();
+    snapshot.of(1).status.as_mut().unwrap().why_kind = why::LOST_VOTES.to_owned();
     let old = snapshot.only(Commits::Flow);
     assert!(old.action.contains("restore the right disk"), "{old:?}");
 }
@@ -399,7 +405,7 @@ fn lost_votes_of_more_members_than_may_fail_cannot_be_replaced() {
     assert!(findings.iter().all(|finding| !finding.action.contains("node recover")), "{findings:?}");
     // The members have admitted the new data directory of node1, so node1 will vote again without
     // further action.
-    snapshot.of(1).status.as_mut().unwrap().why = format!("{} 385 on", quorate_node::VOTES_FROM);
+    snapshot.of(1).status.as_mut().unwrap().why_kind = why::ADMITTED.to_owned();
     assert_eq!(snapshot.found(Commits::Idle), [found("node1", "learner"), found("node2", "learner")]);
 }
 
@@ -497,11 +503,10 @@ fn a_certificate_that_expires_soon_is_a_finding() {
 }
 
 #[test]
-#[expect(deprecated, reason = "older nodes send only the old fields")]
 fn the_largest_numbers_of_a_liar_do_not_overflow() {
     let mut snapshot = healthy();
     let status = snapshot.of(2).status.as_mut().unwrap();
-    (status.executed, status.certified, status.base) = (u64::MAX, u64::MAX, u64::MAX);
+    (status.executed, status.certified, status.stable_checkpoint) = (u64::MAX, u64::MAX, u64::MAX);
     assert_eq!(snapshot.uncertified_since(&snapshot), None);
     let results = crate::diagnosis::quorum::TwoResults { height: 9, sides: vec![vec!["node0"]] };
     assert_eq!(snapshot.of_results(&results).phase, "results");
@@ -514,4 +519,13 @@ fn a_member_that_lags_does_not_block_the_ledger() {
     assert_eq!(snapshot.commits_since(&snapshot), Commits::Blocked);
     snapshot.of(0).status.as_mut().unwrap().certified = 60;
     assert_eq!(snapshot.commits_since(&snapshot), Commits::Idle);
+}
+
+#[test]
+fn a_member_of_an_outdated_release_is_named_with_its_version() {
+    let mut snapshot = healthy();
+    snapshot.of(2).status.as_mut().unwrap().version = "0.4.0".to_owned();
+    snapshot.of(3).status.as_mut().unwrap().version = "0.3.0".to_owned();
+    let Finding { replica, cause, .. } = snapshot.only(Commits::Blocked);
+    assert!(replica == Some(3) && cause.contains("runs version 0.3.0"), "{cause}");
 }

@@ -2,7 +2,7 @@
 
 use super::Report;
 use crate::names::word;
-use quorate_client::v1;
+use quorate_client::{GatewayError, v1};
 use quorate_proof::TrustRoot;
 use quorate_testnet::{NodeAddress, is_same_address};
 use quorate_types::{LedgerId, MemberSet, Seat};
@@ -76,10 +76,10 @@ impl Roster {
 
     /// Finds the member that gave `answer`, or that should have. The status of another ledger is no
     /// answer.
-    pub(crate) fn report(&self, (endpoint, answer): (String, Result<v1::Status, String>)) -> Report {
+    pub(crate) fn report(&self, (endpoint, answer): (String, Result<v1::Status, GatewayError>)) -> Report {
         let answer = answer.and_then(|status| match status.ledger_id == self.ledger.0 {
             true => Ok(status),
-            false => Err(format!("it serves another ledger, {}", hex::encode(&status.ledger_id))),
+            false => Err(format!("it serves another ledger, {}", hex::encode(&status.ledger_id)).into()),
         });
         let name =
             answer.as_ref().map_or_else(|_| self.name_at(&endpoint), |status| Some(status.node.clone()));

@@ -1,6 +1,5 @@
 //! Takes the client's steps for a proposed raise of the rules, and tells the user about them.
 
-use super::reports::option_for;
 use super::standing::{approver_name, of_all_members};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -28,8 +27,10 @@ pub(crate) async fn approve(
     raises: &mut Raises,
     proposal: RaiseProposal,
     key: &SigningKey,
-) -> Result<Option<RaiseProposal>> {
-    Ok(raises.approve(proposal, key).await?.inspect(|held| warn(context, held)).map(|held| held.proposal))
+) -> Result<RaiseProposal> {
+    let held = raises.approve(proposal, key).await?;
+    warn(context, &held);
+    Ok(held.proposal)
 }
 
 /// Withdraws the proposal `id`, which is among `raises`.
@@ -52,7 +53,7 @@ pub(crate) async fn withdraw(
     Ok(())
 }
 
-pub(crate) fn warn(context: &Context, held: &Held) {
+fn warn(context: &Context, held: &Held) {
     if let Some(holders) = held.only_by {
         context.output.note(format!(
             "warning: only {holders} of the members took this, so others may not see it; run this command \
@@ -96,12 +97,4 @@ pub(crate) fn raised_text(raised: &Raised) -> String {
 /// Names the change that `plan` makes.
 pub(crate) fn in_words(plan: &RaisePlan) -> String {
     format!("raise the rules of {} to version {}", raise::subject(&plan.application), plan.last)
-}
-
-pub(crate) fn files_advice(application: &str) -> String {
-    format!(
-        "send the approvals as a file: quorate rules approve{} > first.txt; each further operator runs: quorate \
-         rules approve first.txt > second.txt; the last one runs: quorate rules raise second.txt",
-        option_for(application)
-    )
 }

@@ -1,10 +1,9 @@
 // A handle for one contract: its calls, its queries, its keys and its record.
 import { asU64 } from "../format/bytes.js";
 import { asContractName } from "../format/contracts.js";
-import { limitArguments } from "../format/ignored.js";
 import { appKey } from "../format/leaves.js";
 import { keyBytes } from "../format/operations.js";
-import { CALL, READ, checkOptions } from "../format/options.js";
+import { CALL, READ, checkOptions, limitArguments } from "../format/options.js";
 import { agreedPages, wantsAgreement } from "../ledger/agreed.js";
 import { asDuration } from "../ledger/core.js";
 import { TimeUp } from "../ledger/hedging.js";

@@ -2,7 +2,6 @@
 import { ProofError } from "../errors.js";
 import { compare, startsWith } from "../format/bytes.js";
 import { appKey } from "../format/leaves.js";
-import { hasStatus } from "../ledger/failures.js";
 import { caughtUp, fromHolder } from "../ledger/lists.js";
 import { checkEcho } from "../ledger/state.js";
 import { ProvenState } from "../proof/state.js";
@@ -42,13 +41,7 @@ export function readKeys(core, app, scan, signal, { atLeast, previous }) {
         const next = more ? keys[keys.length - 1] : null;
         return { items, next, height: header.height, gateway: gateway.index, unproven: ["completeness"] };
       };
-      try {
-        return await core.ask(gateway, "ReadList", request, signal, check);
-      } catch (error) {
-        // An earlier node lacks the method, or finds no list in the request.
-        if (!hasStatus(error, "UNIMPLEMENTED", "INVALID_ARGUMENT")) throw error;
-        throw gateway.error("UNIMPLEMENTED", "its version cannot list the keys of a contract: upgrade the node");
-      }
+      return core.ask(gateway, "ReadList", request, signal, check);
     });
   return fromHolder(core, ask, signal, previous);
 }

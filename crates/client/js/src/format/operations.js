@@ -4,7 +4,7 @@
 import { InputError, LayoutError } from "../errors.js";
 import { withJson } from "../json-form.js";
 import { asBytes, asU64, concatAll, isBytes, typeName } from "./bytes.js";
-import { checkIgnored, limitArguments } from "./ignored.js";
+import { checkOptions, limitArguments } from "./options.js";
 import { Reader, long, optional, short, u8, u32, u64 } from "./layout.js";
 
 /** @typedef {import("./bytes.js").BytesLike} BytesLike */
@@ -232,7 +232,7 @@ export function encodeOperations(operations) {
   }
   const encoded = Array.from(operations, (operation) => {
     const { type, parts, fields } = layoutOf(operation);
-    checkIgnored("an operation", operation, fields);
+    checkOptions({ ...operation }, fields, "an operation");
     return [type, ...parts.map(([name, part]) => part.write(part.check(operation[name])))];
   });
   return concatAll([u32(operations.length), ...encoded.flat()]);

@@ -111,12 +111,8 @@ export async function agree(core, what, atLeast, signal, access) {
 
   /** @param {Gateway} gateway */
   async function ask(gateway) {
-    const signed = await gateway
-      .call("ReadSigned", { question, atLeast }, scope.signal, { access, patienceMs: Infinity })
-      .catch((error) => {
-        if (!hasStatus(error, "UNIMPLEMENTED")) throw error;
-        throw gateway.error("UNIMPLEMENTED", "its version cannot sign answers: upgrade the node");
-      });
+    const how = { access, patienceMs: Infinity };
+    const signed = await gateway.call("ReadSigned", { question, atLeast }, scope.signal, how);
     return core.judge(gateway, "ReadSigned", signed, async ({ epoch, answer }) => {
       await core.learn(gateway, epoch, scope.signal);
       const { trust } = core;

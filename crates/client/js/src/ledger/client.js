@@ -1,9 +1,8 @@
 // The calls of a client that sign or follow transactions, and the reads of one key.
 import { InputError } from "../errors.js";
 import { asU64, equal, isBytes } from "../format/bytes.js";
-import { limitArguments } from "../format/ignored.js";
 import { keyBytes, op } from "../format/operations.js";
-import { CALL, READ, checkOptions } from "../format/options.js";
+import { CALL, READ, checkOptions, limitArguments } from "../format/options.js";
 import { SignedTransaction } from "../format/transaction.js";
 import { asDuration } from "./core.js";
 import { committed } from "./outcome.js";

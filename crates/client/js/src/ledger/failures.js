@@ -168,5 +168,8 @@ function withoutLies(failures, gateways, faults) {
   }
   if (count("UNAUTHENTICATED"))
     return new ClientError(`reading needs the key of a registered client: ${why}`, { code: "Q0304" });
+  if (failures.length > 0 && failures.every((one) => one.reason === "UNSUPPORTED")) {
+    return new ClientError(`no gateway knows this call, so upgrade the nodes: ${why}`);
+  }
   return new ClientError(`no gateway answers: ${why || "the time is up"}`);
 }

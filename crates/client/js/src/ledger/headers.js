@@ -2,7 +2,7 @@
 import { ProofError } from "../errors.js";
 import { Certificate, Header } from "../format/header.js";
 import { MAX_LINKS } from "../proof/trust.js";
-import { caughtLie, conclusion, hasStatus, isOnItsWay } from "./failures.js";
+import { caughtLie, conclusion, isOnItsWay } from "./failures.js";
 import { race } from "./hedging.js";
 
 /** @import { Headers } from "../wire/messages.js" */
@@ -27,8 +27,6 @@ import { race } from "./hedging.js";
 export const MAX_HEADERS = 256;
 // How many further headers the client asks for when it looks for a certificate.
 const LOOK_AHEAD = 16;
-// How many blocks the client asks for at once, from a node that has no GetHeaders.
-const BLOCKS_AT_ONCE = 4;
 
 /**
  * @param {Core} core
@@ -103,8 +101,8 @@ async function provenPage(core, gateway, from, limit, signal) {
     }
   }
   for (let [next, most] = [from, limit]; ; most = LOOK_AHEAD) {
-    const [method, answer] = await fetchHeaders(gateway, next, most, signal);
-    await core.judge(gateway, method, answer, () => check(answer, most));
+    const answer = await gateway.call("GetHeaders", { fromHeight: next, limit: most }, signal);
+    await core.judge(gateway, "GetHeaders", answer, () => check(answer, most));
     if (run.length === 0 || headers.length >= limit || answer.headers.length === 0 || run.length > MAX_LINKS) {
       const unproven = ["oldest", "completeness"];
       return { headers: headers.slice(0, limit), oldest: answer.oldest, gateway: gateway.index, unproven };
@@ -126,41 +124,4 @@ export async function certify(core, gateway, run, certificate, signal) {
   const signers = await core.trust.signersOf(run[0], run.slice(1), certificate);
   core.observe(run[run.length - 1]);
   return signers;
-}
-
-/**
- * @param {Gateway} gateway @param {bigint} from @param {number} limit @param {AbortSignal} signal
- * @returns {Promise<["GetHeaders" | "GetBlock", Headers]>}
- */
-async function fetchHeaders(gateway, from, limit, signal) {
-  try {
-    return ["GetHeaders", await gateway.call("GetHeaders", { fromHeight: from, limit }, signal)];
-  } catch (error) {
-    if (!hasStatus(error, "UNIMPLEMENTED")) throw error;
-    return ["GetBlock", await headersOfBlocks(gateway, from, BigInt(limit), signal)];
-  }
-}
-
-/**
- * What GetHeaders would answer, from a node of an earlier version.
- * @param {Gateway} gateway
- * @param {bigint} from
- * @param {bigint} limit
- * @param {AbortSignal} signal
- */
-async function headersOfBlocks(gateway, from, limit, signal) {
-  const { certified } = await gateway.call("GetStatus", {}, signal);
-  const first = from > 0n ? from : certified > limit ? certified - limit + 1n : 1n;
-  const heights = Array.from({ length: Number(limit) }, (_, at) => first + BigInt(at)).filter(
-    (one) => one <= certified,
-  );
-  /** @param {bigint} height */
-  async function headerOf(height) {
-    const { header, certificate, txs } = await gateway.call("GetBlock", { height, withoutOutputs: true }, signal);
-    const bytes = txs.reduce((sum, { tx, result }) => sum + 160 + (tx?.payload.length ?? 0) + result.length, 0);
-    return { header, certificate, blockBytes: BigInt(bytes) };
-  }
-  const headers = [];
-  while (heights.length > 0) headers.push(...(await Promise.all(heights.splice(0, BLOCKS_AT_ONCE).map(headerOf))));
-  return { headers, certified, oldest: 1n };
 }

@@ -5,9 +5,8 @@ import { Reader } from "../format/layout.js";
 import { readLease } from "../format/leaves.js";
 import { withJson } from "../json-form.js";
 import { sleep } from "../wire/waiting.js";
-import { hasStatus } from "./failures.js";
 import { DELIVERING_HEDGE_MS } from "./hedging.js";
-import { askLocal, checkEcho } from "./state.js";
+import { checkEcho } from "./state.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { KvEntry, ReadLocalResponse, TopicInfo } from "../wire/messages.js" */
@@ -90,13 +89,7 @@ export function readPage(core, kind, scan, signal, { atLeast = 0n, previous } = 
         unproven: ["*"],
       });
       const request = { [kind]: scan, height: previous?.height, askedMs: BigInt(Date.now()) };
-      try {
-        return await core.ask(gateway, "ReadList", request, signal, ({ page }) => check(checkEcho(request, page)));
-      } catch (error) {
-        if (!hasStatus(error, "UNIMPLEMENTED")) throw error;
-        if (kind === "leases") throw gateway.error("UNIMPLEMENTED", "its release cannot list leases");
-        return askLocal(core, gateway, { [kind === "keys" ? "kvList" : "topicPage"]: scan }, signal, check);
-      }
+      return core.ask(gateway, "ReadList", request, signal, ({ page }) => check(checkEcho(request, page)));
     });
   return fromHolder(core, ask, signal, previous);
 }

@@ -1,5 +1,5 @@
 // Finds the read index: a height that includes every write acknowledged so far (X1).
-import { ClientError, ProofError } from "../errors.js";
+import { ClientError, ProofError, TooOldError } from "../errors.js";
 import { randomBytes } from "../format/bytes.js";
 import { Inbox, Scope, Turns, sleep } from "../wire/waiting.js";
 import { isFailure, summary } from "./failures.js";
@@ -27,9 +27,11 @@ const SEARCH_MS = 1_000;
 export class ReadIndex {
   /** Whether to wait for more marks than a quorum, because a member may have overstated its height. */
   waitsForAll = false;
-  /** Whether a gateway has ever relayed a valid mark. Those of releases up to 0.3.0 cannot. */
+  /** Whether a gateway has ever relayed a valid mark. Until then, a read with too few gateways fails quickly. */
   #hasRelay = false;
   #isAsking = false;
+  /** Whether the last round has found that a new ledger is about to make its first block (M9). */
+  #awaitsBlock1 = false;
   #turns = new Turns(1);
   #begun = 0;
   #ended = 0;
@@ -77,6 +79,7 @@ export class ReadIndex {
       }
     } catch (error) {
       if (!(error instanceof TimeUp)) throw error;
+      if (this.#awaitsBlock1) throw new TooOldError("the ledger has no block yet", { code: "Q0506" });
       throw this.#tooFew(summary([...this.#failures.values(), ...stalls(this.#core.signers)]) || error.message);
     }
   }
@@ -118,6 +121,11 @@ export class ReadIndex {
       } = this.#core;
       const searches = isShort() && following?.mayGrow && performance.now() < searchEnds;
       const height = await this.#round(!searches, signal);
+      this.#awaitsBlock1 = height === 0n && this.#core.trust.genesis.makesBlock1();
+      if (this.#awaitsBlock1) {
+        await sleep(pauseMs, signal);
+        continue;
+      }
       if (height !== undefined) return height;
       if (this.#core.trust.epoch !== epoch || this.#core.signers.some((one) => !signers.includes(one))) continue;
       if (following?.mayGrow) following.look();

@@ -139,7 +139,7 @@ async function namedRoles(core, names, atLeast, signal) {
     const found = { claims: /** @type {Claim[]} */ ([]), height: 0n };
     for (const name of names) {
       await core.ask(gateway, "GetAccess", { roles: { name } }, signal, (answer) => {
-        // A node of an earlier release lists no roles.
+        // A gateway that lists no such role claims that operators have never changed it.
         found.claims.push(checkedClaim({ name, grants: (answer.roles[0] ?? roles.unchangedRole(name)).grants }));
         found.height = answer.height;
       });

@@ -6,7 +6,7 @@ import { resolve } from "node:path";
 import { KeyFileError, LayoutError, SignerError } from "../errors.js";
 import { asBytes, concat, equal, fromHex, utf8 } from "../format/bytes.js";
 import { isStrongKey } from "../format/curve.js";
-import { warnOfIgnored } from "../format/ignored.js";
+import { checkOptions } from "../format/options.js";
 import { asPublicKey } from "../format/key-text.js";
 import { Key } from "../format/keys.js";
 import { Reader, long, u32, u8 } from "../format/layout.js";
@@ -39,7 +39,7 @@ export class AgentKey extends Key {
    */
   constructor(agent, publicKey, options = {}) {
     super(/** @type {any} */ (null), asPublicKey(publicKey));
-    warnOfIgnored("AgentKey", options, ["maxBytes", "timeoutMs"]);
+    checkOptions(options, ["maxBytes", "timeoutMs"], "AgentKey");
     const { maxBytes = DEFAULT_LIMIT, timeoutMs } = options;
     this.agent = agent;
     this.name = `the agent at ${agent}`;

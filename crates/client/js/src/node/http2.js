@@ -3,7 +3,6 @@ import { connect, constants } from "node:http2";
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
 import { InputError } from "../errors.js";
-import { warnOfIgnored } from "../format/ignored.js";
 import { checkOptions } from "../format/options.js";
 import { parseAddress } from "../wire/address.js";
 import { NoAnswerError, SERVICE, checkStatus, frame, frames, httpError } from "../wire/grpc.js";
@@ -46,7 +45,7 @@ const REMEDIES = [
  * @returns {Transport}
  */
 export function grpc(options = {}) {
-  warnOfIgnored("grpc", options, ["tls"]);
+  checkOptions(options, ["tls"], "grpc");
   const { tls = {} } = options;
   const context = () => secureContext(typeof tls === "function" ? tls() : tls);
   const fixed = context();

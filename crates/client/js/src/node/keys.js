@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { KeyFileError } from "../errors.js";
-import { warnOfIgnored } from "../format/ignored.js";
+import { checkOptions } from "../format/options.js";
 import { findKeyDocument, keyFileText, keyFromDocument } from "../format/keys.js";
 import { MAX_TEXT_BYTES } from "../format/text-file.js";
 import { mayBeSecret } from "../secrets.js";
@@ -57,7 +57,7 @@ export async function readKeyFile(path, parse) {
  * @param {{passphrase?: string}} [options]
  */
 export async function readKey(path, options = {}) {
-  warnOfIgnored("readKey", options, ["passphrase"]);
+  checkOptions(options, ["passphrase"], "readKey");
   if (isContents(path)) {
     throw new KeyFileError("readKey takes the path of a key file; for its contents, call loadKey");
   }

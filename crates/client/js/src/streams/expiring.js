@@ -7,7 +7,6 @@ import { ProofError, QuorateError } from "../errors.js";
 import { compare, hex, startsWith } from "../format/bytes.js";
 import { decodeValue, kvKey } from "../format/leaves.js";
 import { provenHeader } from "../ledger/blocks.js";
-import { hasStatus } from "../ledger/failures.js";
 import { TimeUp } from "../ledger/hedging.js";
 import { caughtUp } from "../ledger/lists.js";
 import { askLocal, checkEcho, proveState } from "../ledger/state.js";
@@ -181,22 +180,14 @@ async function report(core, gateway, prefix, since, signal) {
  * @param {AbortSignal} signal
  */
 async function pageOf(core, gateway, keys, since, signal) {
-  if (since !== null) {
-    const request = {
-      expiring: { keys, height: since.height, blockTimeMs: since.timeMs },
-      askedMs: BigInt(Date.now()),
-    };
-    try {
-      return await core.ask(gateway, "ReadList", request, signal, ({ page, mayLack }) => ({
-        ...checkEcho(request, page),
-        mayLack,
-      }));
-    } catch (error) {
-      // Nodes of earlier versions cannot tell what has left their state.
-      if (!hasStatus(error, "UNIMPLEMENTED")) throw error;
-    }
+  if (since === null) {
+    return askLocal(core, gateway, { kvExpiring: keys }, signal, (page) => ({ ...page, mayLack: true }));
   }
-  return askLocal(core, gateway, { kvExpiring: keys }, signal, (page) => ({ ...page, mayLack: true }));
+  const request = { expiring: { keys, height: since.height, blockTimeMs: since.timeMs }, askedMs: BigInt(Date.now()) };
+  return core.ask(gateway, "ReadList", request, signal, ({ page, mayLack }) => ({
+    ...checkEcho(request, page),
+    mayLack,
+  }));
 }
 
 /**

@@ -11,32 +11,27 @@ import { decodeMessage } from "./protobuf.js";
  * @property {string} [right] What the key's roles lack.
  */
 
+/**
+ * What a status without details means, as a load balancer may send it.
+ * @type {Record<string, Refusal>}
+ */
+const BARE = {
+  OUT_OF_RANGE: { reason: "BLOCK_PRUNED", code: "Q0509" },
+  DATA_LOSS: { reason: "BLOCK_DAMAGED", code: ON_ITS_WAY },
+  UNAUTHENTICATED: { code: "Q0304" },
+  NOT_FOUND: { code: "Q0506" },
+  UNIMPLEMENTED: { reason: "UNSUPPORTED" },
+};
 const MAX_DETAILS_CHARS = 16_384;
 const decode = /** @type {(name: string, bytes: Uint8Array) => any} */ (decodeMessage);
 
 /**
- * Nodes of earlier releases send no details. Only this function knows their sentences.
  * @param {string} status
- * @param {string} text
  * @param {string | null} [details] The trailer `grpc-status-details-bin`.
  * @returns {Refusal}
  */
-export function readRefusal(status, text, details) {
-  const stated = details && details.length <= MAX_DETAILS_CHARS && errorInfo(details);
-  if (stated) return stated;
-  if (status === "OUT_OF_RANGE" || (status === "NOT_FOUND" && /has removed block [1-9]/.test(text))) {
-    return {
-      reason: "BLOCK_PRUNED",
-      code: "Q0509",
-      firstKept: figure(/it has the blocks from (\d+) on/.exec(text)?.[1]),
-    };
-  }
-  if (status === "DATA_LOSS") return { reason: "BLOCK_DAMAGED", code: ON_ITS_WAY };
-  if (status === "UNAUTHENTICATED") {
-    const right = /roles lack the right to (.+)/.exec(text)?.[1];
-    return { reason: right && "MISSING_RIGHT", code: "Q0304", right };
-  }
-  return status === "NOT_FOUND" ? { code: "Q0506" } : {};
+export function readRefusal(status, details) {
+  return (details && details.length <= MAX_DETAILS_CHARS && errorInfo(details)) || (BARE[status] ?? {});
 }
 
 const figure = (text = "") => (/^\d{1,20}$/.test(text) ? BigInt(text) : undefined);

@@ -51,7 +51,7 @@ export class NoAnswerError extends ClientError {
 
   /** @param {StatusName} status @param {string} why @param {string | null} [details] `grpc-status-details-bin`. */
   constructor(status, why, details) {
-    const { code, reason = null, firstKept = null, right } = readRefusal(status, why, details);
+    const { code, reason = null, firstKept = null, right } = readRefusal(status, details);
     const text = right && !why.includes(right) ? `the key lacks the right to ${right}: ${why}` : why;
     super(printable(text), { code });
     /** The gateway's reason for programs, such as `BLOCK_PRUNED`. */
@@ -96,6 +96,7 @@ export function checkStatus(status, message, details) {
   } catch {
     // gRPC asks clients to show a badly encoded message as it is.
   }
+  if (name === "UNIMPLEMENTED") why = `it does not know this call: upgrade the node${why && ` (${why})`}`;
   throw new NoAnswerError(name, why, details);
 }
 
@@ -108,7 +109,9 @@ export function httpError(status) {
   const names = { 401: "UNAUTHENTICATED", 403: "PERMISSION_DENIED", 404: "UNIMPLEMENTED" };
   const name = names[status] ?? ([429, 502, 503, 504].includes(status) ? "UNAVAILABLE" : "UNKNOWN");
   const hint = status === 403 ? "; a node takes gRPC-web only from the origins in its api.origins" : "";
-  return new NoAnswerError(name, `it answers with HTTP status ${status}, and not with gRPC${hint}`);
+  const error = new NoAnswerError(name, `it answers with HTTP status ${status}, and not with gRPC${hint}`);
+  // Whatever has answered is no node, so an upgrade would not help.
+  return Object.assign(error, { reason: null });
 }
 
 /** @param {Uint8Array} message */

@@ -1,6 +1,6 @@
 // The transport for browsers: gRPC-web through `fetch`.
 import { InputError } from "../errors.js";
-import { warnOfIgnored } from "../format/ignored.js";
+import { checkOptions } from "../format/options.js";
 import { parseAddress } from "./address.js";
 import { NoAnswerError, SERVICE, TRAILERS, checkStatus, frame, frames, httpError } from "./grpc.js";
 import { Turns } from "./waiting.js";
@@ -25,7 +25,7 @@ const STATUS_FIELDS = ["grpc-status", "grpc-message", "grpc-status-details-bin"]
  * @returns {Transport}
  */
 export function grpcWeb(options = {}) {
-  warnOfIgnored("grpcWeb", options, ["headers", "maxCalls", "maxCallsEach", "maxWaitMs", "streams"]);
+  checkOptions(options, ["headers", "maxCalls", "maxCallsEach", "maxWaitMs", "streams"], "grpcWeb");
   const { headers = {}, maxCalls = Infinity, maxCallsEach = Infinity, maxWaitMs = Infinity, streams = true } = options;
   if (!(maxCalls >= 1 && maxWaitMs >= 0)) throw new InputError("maxCalls must be 1 or more, and maxWaitMs 0 or more");
   if (!(maxCallsEach >= 1)) throw new InputError("maxCallsEach must be 1 or more");

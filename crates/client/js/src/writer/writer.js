@@ -3,7 +3,7 @@
 
 import { ClientError, InputError } from "../errors.js";
 import { hex } from "../format/bytes.js";
-import { checkSurplus, warnOfIgnored } from "../format/ignored.js";
+import { checkOptions, checkSurplus } from "../format/options.js";
 import { encodeOperations, op } from "../format/operations.js";
 import { abortable } from "../wire/waiting.js";
 import { Queue } from "./queue.js";
@@ -91,7 +91,7 @@ export class Writer {
    * @param {{signal?: AbortSignal}} [options]
    */
   async drain(options = {}) {
-    warnOfIgnored("writer.drain", options, ["signal"]);
+    checkOptions(options, ["signal"], "writer.drain");
     const { signal } = options;
     while (this.#queue.isFull) {
       if (this.#room === null) {
@@ -109,7 +109,7 @@ export class Writer {
    * @returns {Promise<void>}
    */
   async flush(options = {}) {
-    warnOfIgnored("writer.flush", options, ["signal"]);
+    checkOptions(options, ["signal"], "writer.flush");
     const { signal } = options;
     signal?.throwIfAborted();
     /** @type {Promise<import("./flushes.js").Earliest>} */
@@ -123,7 +123,8 @@ export class Writer {
    * Refuses further writes, and flushes.
    * @param {{signal?: AbortSignal}} [options]
    */
-  close(options) {
+  async close(options = {}) {
+    checkOptions(options, ["signal"], "writer.close");
     this.#isClosed = true;
     return this.flush(options);
   }

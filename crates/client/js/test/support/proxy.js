@@ -10,6 +10,19 @@ import { decodeMessage, encodeMessage } from "../../src/wire/protobuf.js";
 /** For a lie to throw: the call ends with this gRPC status, such as "NOT_FOUND". */
 export const refusal = (status, message = status) => new NoAnswerError(status, message);
 
+/** The refusal of a node that has the blocks from `firstKept` on. */
+export const pruning = (status, firstKept) =>
+  Object.assign(refusal(status), { reason: "BLOCK_PRUNED", code: "Q0509", firstKept });
+
+/** The trailer in which a node gives the reason of `error`. */
+export function detailsOf({ reason, code, firstKept, right }, domain = "quorate") {
+  const figures = Object.entries({ code, first_kept: firstKept, right }).filter(([, value]) => value != null);
+  const metadata = figures.map(([key, value]) => ({ key, value: String(value) }));
+  const value = encodeMessage("google.rpc.ErrorInfo", { reason, domain, metadata });
+  const status = { details: [{ typeUrl: "type.googleapis.com/google.rpc.ErrorInfo", value }] };
+  return Buffer.from(encodeMessage("google.rpc.Status", status)).toString("base64").replace(/=/g, "");
+}
+
 /** For a lie to return: the call gets no answer. */
 export const silence = () => new Promise(() => {});
 
@@ -74,6 +87,7 @@ export class Proxy {
       if (stream.destroyed || stream.closed) return;
       if (!(error instanceof NoAnswerError)) throw error;
       status = { "grpc-status": STATUSES.indexOf(error.status), "grpc-message": encodeURIComponent(error.why) };
+      if (error.reason) status["grpc-status-details-bin"] = detailsOf(error);
     }
     if (stream.destroyed || stream.closed) return;
     respond();

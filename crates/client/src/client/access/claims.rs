@@ -7,7 +7,7 @@ use crate::gateways::{Api, Gateway};
 use crate::read::ListHeights;
 use quorate_api::v1;
 use quorate_api::v1::get_access_request::List;
-use quorate_types::{Genesis, NamedKey, rules};
+use quorate_types::rules;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
@@ -105,13 +105,9 @@ async fn pages(
         };
         let recent = || async {
             let found = ask(gateway, list.clone()).await?;
-            Ok((is_unknown(&found) || found.height >= height).then_some(found))
+            Ok((found.height >= height).then_some(found))
         };
         let mut found = client.in_time(caught_up(gateway, height, recent)).await?;
-        if is_unknown(&found) {
-            take(of_genesis(client.trust().genesis(), (kind, name)));
-            return Ok(ListHeights::at(height));
-        }
         let heights = ListHeights::at(found.height).with(before);
         let next = std::mem::take(&mut found.next);
         let entries = match kind {
@@ -125,7 +121,7 @@ async fn pages(
         if bytes > MAX_BYTES || !(next.is_empty() || next > after) {
             gateway.record_invalid_answer();
             let why = "its list does not end".to_owned();
-            return Err(ClientError::BadAnswer { endpoint: gateway.url.clone(), why });
+            return Err(ClientError::bad_answer(&gateway.url, why));
         }
         take(entries);
         if next.is_empty() {
@@ -135,26 +131,13 @@ async fn pages(
     }
 }
 
-/// Asks a gateway for the settings, and for one page of `list`. Returns an empty answer if the
-/// gateway does not implement the request.
+/// Asks a gateway for the settings, and for one page of `list`.
 pub(super) async fn ask(gateway: &Gateway, list: Option<List>) -> Result<v1::Access, ClientError> {
     let request = |mut api: Api| {
-        let list = list.clone();
-        async move {
-            match api.get_access(v1::GetAccessRequest { list, rules: rules::NEWEST }).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => {
-                    Ok(tonic::Response::new(v1::Access::default()))
-                }
-                answer => answer,
-            }
-        }
+        let request = v1::GetAccessRequest { list: list.clone(), rules: rules::NEWEST };
+        async move { api.get_access(request).await }
     };
     ask_one(gateway, request).await
-}
-
-/// Whether `answer` comes from a gateway that does not implement the request.
-pub(super) fn is_unknown(answer: &v1::Access) -> bool {
-    answer.registry.is_empty()
 }
 
 pub(super) fn entries_in(page: v1::Access) -> Result<Vec<Entry>, ClientError> {
@@ -178,21 +161,4 @@ fn applications_in(page: v1::Access) -> Result<Vec<Entry>, ClientError> {
 
 fn role_entry(role: &v1::AccessRole) -> Entry {
     Entry { id: [0; 32], name: role.name.clone(), data: prost::Message::encode_to_vec(role) }
-}
-
-/// Builds a list from the genesis, for a gateway that is too old to serve lists. Such a gateway
-/// knows only versions 1 and 2 of the ledger's rules. Under those versions, clients and operators
-/// never change, so the genesis is still up to date.
-pub(super) fn of_genesis(genesis: &Genesis, (kind, name): (Kind, &str)) -> Vec<Entry> {
-    let entry = |named: &NamedKey, data| Entry { id: named.key.0, name: named.name.clone(), data };
-    match kind {
-        Kind::Clients => {
-            let named = genesis.clients.iter().filter(|named| name.is_empty() || named.name == name);
-            named.map(|named| entry(named, Vec::new())).collect()
-        }
-        Kind::Operators => genesis.operators.iter().map(|named| entry(named, named.key.0.to_vec())).collect(),
-        Kind::FormerClients | Kind::Proposals | Kind::Applications | Kind::Roles | Kind::Holders => {
-            Vec::new()
-        }
-    }
 }

@@ -6,7 +6,7 @@
 //! one, except where [`ClientKey::unproven`] says so.
 
 use super::Access;
-use super::claims::{self, Entry, Kind, is_unknown};
+use super::claims::{self, Entry, Kind};
 use super::proven::own_key;
 use super::survey::{agreed, faults, is_lie, survey, unreadable};
 use crate::checks::{MAX_KEYS, check_role_name};
@@ -16,8 +16,7 @@ use futures_util::future::BoxFuture;
 use quorate_api::v1;
 use quorate_types::roles::{Budget, DEFAULT, PendingChanges, RoleKey, RoleNames, RoleRecord};
 use quorate_types::{
-    Genesis, KeyRecord, OperatorRecord, PendingAccess, PublicKey, RegistryMode, StateKey, TransactionId,
-    ViewTimeouts, raise, rules,
+    KeyRecord, OperatorRecord, PublicKey, RegistryMode, StateKey, TransactionId, ViewTimeouts, raise,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,8 +35,7 @@ pub(super) const MAX_REFUTED: usize = 2_048;
 pub struct AccessSettings {
     /// The height of the block after which the ledger had these settings.
     pub height: u64,
-    /// The version of the rules that the ledger follows. Changing clients, operators or settings
-    /// requires version 3 or later.
+    /// The version of the rules that the ledger follows.
     pub rules: u32,
     /// Who may send transactions and read the ledger.
     pub registry: RegistryMode,
@@ -103,16 +101,6 @@ pub struct OperatorKey {
     pub person: PublicKey,
 }
 
-/// A proposal to change clients, operators or settings. The proposal is still awaiting approvals.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct AccessProposal {
-    /// The proposal's id. An operator names this id to approve the proposal.
-    pub id: TransactionId,
-    /// The changes, and who has approved them.
-    pub pending: PendingAccess,
-}
-
 /// A proposal of any kind of change that is still awaiting approvals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -165,12 +153,10 @@ impl Access<'_> {
 
     /// Returns the settings if f + 1 gateways report the same ones.
     async fn agreed_settings(&self) -> Result<Option<AccessSettings>, ClientError> {
-        let (pool, trust) = (&self.client.pool, self.client.trust());
+        let pool = &self.client.pool;
         let gateways = pool.gateways();
         let asked = gateways.iter().map(|gateway| async {
-            let found = claims::ask(gateway, None).await?;
-            let found =
-                if is_unknown(&found) { first_settings(trust.genesis()) } else { read_settings(&found)? };
+            let found = read_settings(&claims::ask(gateway, None).await?)?;
             Ok((found.height, AccessSettings { height: 0, ..found }))
         });
         let answers = survey(self.client, asked.collect(), pool.quorum()).await?;
@@ -252,24 +238,11 @@ impl Access<'_> {
         self.list(Kind::Operators, "").await?.map(operator).collect()
     }
 
-    /// Returns the pending proposals to change clients, operators or settings. For changes of
-    /// members, see [`Access::membership`]. Omits the proposals that change applications, roles or
-    /// budgets: [`Access::change_proposals`] has those too.
+    /// Returns the pending proposals. For changes of members, see [`Access::membership`].
     ///
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
-    pub async fn proposals(&self) -> Result<Vec<AccessProposal>, ClientError> {
-        let proposal = |Entry { id, data, .. }| {
-            Some(AccessProposal { id: TransactionId(id), pending: PendingAccess::from_bytes(&data).ok()? })
-        };
-        Ok(self.list(Kind::Proposals, "").await?.filter_map(proposal).collect())
-    }
-
-    /// Like [`Access::proposals`], for every kind of change that this library knows.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Access::clients`].
-    pub async fn change_proposals(&self) -> Result<Vec<ChangeProposal>, ClientError> {
+    pub async fn proposals(&self) -> Result<Vec<ChangeProposal>, ClientError> {
         let proposal = |Entry { id, data, .. }| {
             Some(ChangeProposal { id: TransactionId(id), pending: PendingChanges::from_bytes(&data).ok()? })
         };
@@ -420,7 +393,7 @@ impl Access<'_> {
                     }
                     (Kind::Proposals, [Some(pending)])
                         if read.time
-                            <= PendingAccess::without_changes(pending).map_err(|_| unreadable())?.until =>
+                            <= PendingChanges::without_changes(pending).map_err(|_| unreadable())?.until =>
                     {
                         (String::new(), pending.clone())
                     }
@@ -439,19 +412,6 @@ impl Access<'_> {
             }
         }
         Ok(found)
-    }
-}
-
-/// The settings of a ledger whose gateways are too old to report them. Such gateways know only
-/// versions 1 and 2 of the rules, under which settings never change.
-fn first_settings(genesis: &Genesis) -> AccessSettings {
-    AccessSettings {
-        height: 0,
-        rules: rules::FIRST,
-        registry: genesis.registry,
-        approvals: genesis.approvals.max(1),
-        view_timeouts: genesis.parameters.view_timeouts(),
-        default_budget: Budget::UNLIMITED,
     }
 }
 

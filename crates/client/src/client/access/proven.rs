@@ -26,7 +26,7 @@ const PROBE: StateKey<'static> = StateKey::Approvals;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Newest {
-    /// The block's height. 0 if the ledger has no block yet.
+    /// The block's height. 0 if the genesis has format 1 or 2, and the ledger has no block yet.
     pub height: u64,
     /// The block's time.
     pub time: LedgerTime,
@@ -77,7 +77,7 @@ impl Leaves {
             .map_or(genesis.approvals.max(1), u16::from_be_bytes))
     }
 
-    /// The state before block 1. Nobody signs it, but it follows from the genesis.
+    /// The state before block 1. Nobody signs it, but it follows from a genesis of format 1 or 2.
     fn of_genesis(genesis: &Genesis, keys: &[StateKey<'_>]) -> Self {
         let name = |all: &[NamedKey], key: &[u8]| {
             all.iter().find(|named| named.key.0 == *key).map(|named| named.name.clone().into_bytes())
@@ -102,7 +102,8 @@ impl Access<'_> {
     }
 
     /// Finds the newest certified block. Unlike [`crate::Client::read_current`], this also works if
-    /// the client reaches no quorum: it then takes the highest block that any gateway proves.
+    /// the client reaches no quorum: it then takes the highest block that any gateway proves. Waits for
+    /// block 1 of a new ledger.
     ///
     /// # Errors
     /// If the ledger has blocks but no gateway proves one, or the client may not read the ledger.
@@ -114,20 +115,30 @@ impl Access<'_> {
             is_current,
         };
         let find = async {
-            if let Ok(Ok(read)) = tokio::time::timeout(QUORUM_TIMEOUT, client.read_current(&[PROBE])).await {
-                return Ok(of(&read.state, true));
-            }
-            let gateways = client.pool.gateways();
-            let asked = gateways.iter().map(|gateway| self.last_state_of(gateway));
-            match survey(client, asked.collect(), client.pool.quorum()).await {
-                Ok(states) => {
-                    let newest = states.iter().max_by_key(|state| state.header.height);
-                    Ok(of(newest.expect("a survey has an answer"), false))
+            loop {
+                if let Ok(Ok(read)) =
+                    tokio::time::timeout(QUORUM_TIMEOUT, client.read_current(&[PROBE])).await
+                {
+                    return Ok(of(&read.state, true));
                 }
-                Err(ClientError::TooOld(_)) if client.trust().members().epoch() == Epoch::ZERO => {
-                    Ok(Newest { height: 0, time: client.trust().genesis().created, is_current: false })
+                let gateways = client.pool.gateways();
+                let asked = gateways.iter().map(|gateway| self.last_state_of(gateway));
+                match survey(client, asked.collect(), client.pool.quorum()).await {
+                    Ok(states) => {
+                        let newest = states.iter().max_by_key(|state| state.header.height);
+                        return Ok(of(newest.expect("a survey has an answer"), false));
+                    }
+                    Err(ClientError::TooOld(_)) if client.trust().members().epoch() == Epoch::ZERO => {}
+                    Err(error) => return Err(error),
                 }
-                Err(error) => Err(error),
+                if self.may_answer_from_genesis() {
+                    return Ok(Newest {
+                        height: 0,
+                        time: client.trust().genesis().created,
+                        is_current: false,
+                    });
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         };
         client.in_time(find).await
@@ -141,7 +152,7 @@ impl Access<'_> {
         };
         let bad = |why: String| {
             gateway.record_invalid_answer();
-            ClientError::BadAnswer { endpoint: gateway.url.clone(), why }
+            ClientError::bad_answer(&gateway.url, why)
         };
         let state =
             proven_state_from(ask_one(gateway, request).await?).map_err(|error| bad(error.to_string()))?;
@@ -153,17 +164,22 @@ impl Access<'_> {
     /// The lowest height from which this handle accepts an answer.
     pub(super) async fn floor(&self) -> Result<u64, ClientError> {
         match self.since {
-            Some(height) => Ok(height),
-            None => Ok(self.newest().await?.height),
+            Some(height) if height > 0 || self.may_answer_from_genesis() => Ok(height),
+            _ => Ok(self.newest().await?.height),
         }
+    }
+
+    /// M9: only the members know what the changes of a genesis make, and block 1 proves it.
+    fn may_answer_from_genesis(&self) -> bool {
+        !self.client.trust().genesis().makes_block_1()
     }
 
     /// Reads up to 64 leaves from one state, whose block is at `height` or later.
     pub(super) async fn leaves(&self, keys: &[StateKey<'_>], height: u64) -> Result<Leaves, ClientError> {
-        if height == 0 {
+        if height == 0 && self.may_answer_from_genesis() {
             return Ok(Leaves::of_genesis(self.client.trust().genesis(), keys));
         }
-        let ProvenState { header, leaves, .. } = self.state(keys, height).await?;
+        let ProvenState { header, leaves, .. } = self.state(keys, height.max(1)).await?;
         let values = leaves.into_iter().map(|leaf| leaf.value).collect();
         Ok(Leaves { height: header.height.get(), time: header.time, epoch: header.epoch, values })
     }

@@ -185,10 +185,10 @@ impl Access<'_> {
         }
         if is_caught {
             let why = "a role differs from what the ledger proves".to_owned();
-            return Err(ClientError::BadAnswer { endpoint: client.gateways().join(", "), why });
+            return Err(ClientError::bad_answer(client.gateways().join(", "), why));
         }
         let why = "none sends a role as the ledger proves it: they are faulty, or operators keep changing it";
-        Err(ClientError::Unreachable(why.to_owned()))
+        Err(ClientError::Unreachable(why.into()))
     }
 
     /// Checks one large role, or several that fit into one proof together.

@@ -2,6 +2,7 @@
 
 use crate::client::{Client, deadline_after};
 use crate::error::ClientError;
+use crate::failures::Failures;
 use crate::gateways::{Api, Gateway, Pool, READ_TIMEOUT, straggler_wait};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -24,13 +25,13 @@ pub(super) async fn ask_one<T, F>(gateway: &Gateway, request: impl Fn(Api) -> F)
 where
     F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 {
-    gateway.ask_with_code(READ_TIMEOUT, request).await.map_err(|(code, why)| {
-        let why = format!("{}: {why}", gateway.url);
-        match code {
-            Code::FailedPrecondition => ClientError::TooOld(why),
-            Code::Unauthenticated => ClientError::MayNotRead(why),
-            _ => ClientError::Unreachable(why),
-        }
+    gateway.ask(READ_TIMEOUT, request).await.map_err(|error| {
+        let variant = match error.code {
+            Code::FailedPrecondition => ClientError::TooOld,
+            Code::Unauthenticated => ClientError::MayNotRead,
+            _ => ClientError::Unreachable,
+        };
+        variant(Failures::of(&gateway.url, error))
     })
 }
 
@@ -49,7 +50,10 @@ where
             return Ok(answer);
         }
         if begun.elapsed() > READ_TIMEOUT {
-            return Err(ClientError::TooOld(format!("{} has not reached block {height}", gateway.url)));
+            return Err(ClientError::TooOld(Failures::of(
+                &gateway.url,
+                format!("it has not reached block {height}"),
+            )));
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
@@ -81,7 +85,7 @@ pub(super) async fn survey<T>(
             Ok(Some(Err(error))) => errors.push(error),
             Err(_) if answers.len() < enough => {
                 let why = "too few gateways have answered, and the answer of another one does not end";
-                return Err(ClientError::Unreachable(why.to_owned()));
+                return Err(ClientError::Unreachable(why.into()));
             }
             Ok(None) if answers.is_empty() => return Err(summary(errors, weak)),
             Ok(None) | Err(_) => return Ok(answers),
@@ -104,9 +108,9 @@ fn summary(errors: Vec<ClientError>, weak: usize) -> ClientError {
         }
     }
     if behind >= weak {
-        ClientError::TooOld(whys.join("; "))
+        ClientError::TooOld(whys.into_iter().collect())
     } else {
-        refusal.unwrap_or_else(|| ClientError::Unreachable(whys.join("; ")))
+        refusal.unwrap_or_else(|| ClientError::Unreachable(whys.into_iter().collect()))
     }
 }
 
@@ -126,7 +130,7 @@ pub(super) fn unreadable() -> ClientError {
 pub(super) fn unreadable_from(endpoint: &str) -> ClientError {
     let why =
         "its list of clients, operators or members cannot be read: it is faulty, or runs a newer program";
-    ClientError::BadAnswer { endpoint: endpoint.to_owned(), why: why.to_owned() }
+    ClientError::bad_answer(endpoint, why)
 }
 
 pub(super) fn is_lie(error: &ClientError) -> bool {

@@ -65,7 +65,7 @@ impl Place {
     ) -> BoxFuture<'a, Result<Piece, Miss>> {
         Box::pin(async move {
             let part = v1::StatePartAt { height: list.header.height.get(), index: self.index };
-            // Ask for the whole part first, because nodes of earlier versions serve no slices.
+            // Nearly every part fits into one message.
             if self.begins_subtree(depth_of(list)) {
                 let asked = v1::GetStateRequest { what: Some(What::Leaves(part)) };
                 match ask(pool, gateway, |mut api: Api| async move { api.get_state(asked).await }).await {

@@ -5,6 +5,7 @@
 
 use crate::client::state::STATE_TIMEOUT;
 use crate::error::ClientError;
+use crate::failures::{Failures, GatewayError};
 use crate::gateways::{Api, Gateway, Pool};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -25,9 +26,9 @@ const PENALTY: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) enum Miss {
     Lacks,
-    Denied(String),
-    TooLarge(String),
-    Failed(String),
+    Denied(GatewayError),
+    TooLarge(GatewayError),
+    Failed(GatewayError),
     Invalid(String),
 }
 
@@ -46,7 +47,7 @@ pub(super) async fn ask<F>(
 where
     F: Future<Output = Result<Response<v1::StateMessage>, Status>>,
 {
-    let answer = gateway.ask_with_code(STATE_TIMEOUT, request).await.map_err(|(code, why)| match code {
+    let answer = gateway.ask(STATE_TIMEOUT, request).await.map_err(|why| match why.code {
         Code::Unauthenticated => Miss::Denied(why),
         Code::OutOfRange => Miss::TooLarge(why),
         _ => Miss::Failed(why),
@@ -66,7 +67,7 @@ pub(super) struct Misses {
     denying: usize,
     /// The address of a gateway whose answer was false, and what was wrong with it.
     lie: Option<(String, String)>,
-    reasons: Vec<String>,
+    reasons: Vec<Failures>,
 }
 
 impl Misses {
@@ -74,25 +75,27 @@ impl Misses {
         self.lacking += usize::from(matches!(miss, Miss::Lacks));
         self.denying += usize::from(matches!(miss, Miss::Denied(_)));
         let why = match miss {
-            Miss::Lacks => "it has removed the requested state, or never had it",
-            Miss::Denied(why) | Miss::TooLarge(why) | Miss::Failed(why) | Miss::Invalid(why) => why,
+            Miss::Lacks => "it has removed the requested state, or never had it".into(),
+            Miss::Denied(why) | Miss::TooLarge(why) | Miss::Failed(why) => why.clone(),
+            Miss::Invalid(why) => {
+                self.lie = Some((gateway.url.clone(), why.clone()));
+                why.clone().into()
+            }
         };
-        if matches!(miss, Miss::Invalid(_)) {
-            self.lie = Some((gateway.url.clone(), why.to_owned()));
-        }
-        self.reasons.push(format!("{}: {why}", gateway.url));
+        self.reasons.push(Failures::of(&gateway.url, why));
     }
 
     /// The state counts as not found if at least `lacking` gateways say so. A lie does not change that,
     /// since callers then go on with a later state, or with the blocks.
     pub(super) fn error(&self, pool: &Pool, lacking: usize) -> ClientError {
-        let why = format!("no gateway sends the state: {}", self.reasons.join("; "));
+        let all: Failures = self.reasons.iter().cloned().collect();
+        let why = all.worded(|why| format!("no gateway sends the state: {why}"));
         if self.denying >= pool.witnesses() {
             ClientError::MayNotRead(why)
         } else if self.lacking >= lacking {
             ClientError::NotFound(why)
         } else if let Some((endpoint, why)) = self.lie.clone() {
-            ClientError::BadAnswer { endpoint, why }
+            ClientError::bad_answer(endpoint, why)
         } else {
             ClientError::Unreachable(why)
         }

@@ -3,6 +3,7 @@
 use super::NoAgreement;
 use crate::client::Client;
 use crate::error::{ClientError, Error};
+use crate::failures::Failures;
 use crate::gateways::{Api, Gateway, Header, Limit, Pool, READ_TIMEOUT};
 use crate::read::sources::{Lack, forged, verdict};
 use futures_util::StreamExt;
@@ -87,15 +88,11 @@ async fn ask(
         }
         async move { api.max_decoding_message_size(MAX_ANSWER_BYTES).read_signed(request).await }
     };
-    let answer = gateway.ask_with_code(Limit::Stall(READ_TIMEOUT), send).await.map_err(|(code, why)| {
-        let error = |why| ClientError::of_refusal(&gateway.url, code, why);
-        match code {
-            Code::Unimplemented => {
-                Problem::Lasting(error("its version cannot sign answers: upgrade the node"))
-            }
-            Code::Unauthenticated | Code::NotFound | Code::InvalidArgument => Problem::Lasting(error(&why)),
-            _ => Problem::Passing(ClientError::Unreachable(format!("{}: {why}", gateway.url))),
+    let answer = gateway.ask(Limit::Stall(READ_TIMEOUT), send).await.map_err(|error| match error.code {
+        Code::Unimplemented | Code::Unauthenticated | Code::NotFound | Code::InvalidArgument => {
+            Problem::Lasting(ClientError::of_gateway(&gateway.url, error))
         }
+        _ => Problem::Passing(ClientError::Unreachable(Failures::of(&gateway.url, error))),
     })?;
     pool.trust.learn(&mut gateway.api(), answer.epoch).await;
     Ok(answer)
@@ -110,9 +107,8 @@ fn count(
 ) -> Result<Option<(v1::Answer, bool)>, Problem> {
     let (trust, hash) = (pool.root(), sha256(&answer.answer));
     if answer.epoch != trust.members().epoch().get() {
-        let why =
-            format!("{}: it is in epoch {}, not {}", gateway.url, answer.epoch, trust.members().epoch());
-        return Err(Problem::Passing(ClientError::Unreachable(why)));
+        let why = format!("it is in epoch {}, not {}", answer.epoch, trust.members().epoch());
+        return Err(Problem::Passing(ClientError::Unreachable(Failures::of(&gateway.url, why))));
     }
     let signed = || {
         Some(SignedAnswer {
@@ -141,7 +137,7 @@ fn failure(pool: &Pool, members: usize, problems: impl Iterator<Item = Problem>)
     let problems = match verdict(pool, errors.collect()).into_error() {
         error if error.is_on_its_way() && members < needed => return error.into(),
         ClientError::Unreachable(problems) => problems,
-        other if members >= needed => other.to_string(),
+        other if members >= needed => other.into(),
         other => return other.into(),
     };
     NoAgreement { needed, members, problems }.into()

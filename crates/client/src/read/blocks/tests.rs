@@ -15,6 +15,7 @@ use crate::read::expiries::Expiries;
 use crate::read::feed::Chain;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
+use quorate_api::Cause;
 use quorate_api::{certificate_to, header_to, transaction_to};
 use quorate_crypto::{Ed25519Signer, MerkleTree, Signer, header_hash, members_hash, transaction_id};
 use quorate_proof::TrustRoot;
@@ -32,7 +33,10 @@ pub(crate) fn trust_root() -> TrustRoot {
     let key = |id: u8| member(id).public_key();
     let seat = |id: u8| GenesisMember::new(format!("node{id}"), key(id), key(100 + id));
     let members = (0..4).map(seat).collect();
-    let genesis = Genesis { registry: RegistryMode::Open, ..Genesis::new("watched", LedgerTime(1), members) };
+    let genesis = Genesis {
+        registry: RegistryMode::Open,
+        ..Genesis::new("watched", LedgerTime(1), members).with_first_rules()
+    };
     TrustRoot::from_genesis(genesis).expect("a legal genesis")
 }
 
@@ -41,7 +45,7 @@ pub(crate) fn pair_root() -> TrustRoot {
     genesis.members.truncate(2);
     let operators = vec![quorate_types::NamedKey { name: "op".to_owned(), key: member(8).public_key() }];
     let genesis = Genesis { faults: 0, allow_crash_only: true, operators, approvals: 1, ..genesis };
-    TrustRoot::from_genesis(genesis.with_standby(true)).expect("a legal genesis")
+    TrustRoot::from_genesis(Genesis { standby: true, ..genesis }).expect("a legal genesis")
 }
 
 /// Builds a chain that starts at height 1. Each block has one transaction and is signed by three

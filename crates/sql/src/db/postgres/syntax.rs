@@ -51,7 +51,7 @@ pub(super) fn url(text: &str) -> Result<Pairs> {
     let parameters = parameters.split('&').filter(|parameter| !parameter.is_empty());
     let parameters: Option<Vec<_>> = parameters.map(|parameter| parameter.split_once('=')).collect();
     let parameters = parameters.ok_or_else(|| malformed("a parameter in the URL lacks its ="))?;
-    // Several `host=` are a list of servers, as in version 0.3.0. `psql` would drop all but the last.
+    // Several `host=` are a list of servers. `psql` would drop all but the last.
     let all =
         |wanted: &str| Vec::from_iter(parameters.iter().filter(|pair| pair.0 == wanted).map(|pair| pair.1));
     let is_list = all("host").len() > 1 || all("hostaddr").len() > 1;

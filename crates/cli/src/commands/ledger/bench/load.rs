@@ -71,7 +71,7 @@ impl Load {
             "proven" => self.client.read_proven(&keys, Freshness::default()).await?.kv(0).is_some(),
             _ => !self.client.read_local(Query::KvGet(key)).await?.answer.entries.is_empty(),
         };
-        if found { Ok(()) } else { Err(ClientError::NotFound("a benchmark key has no value".to_owned())) }
+        if found { Ok(()) } else { Err(ClientError::NotFound("a benchmark key has no value".into())) }
     }
 
     async fn write(&self, number: u64) -> Result<Outcome, ClientError> {

@@ -133,7 +133,7 @@ async fn unless_denied<T>(client: &Client, found: Result<T, ClientError>) -> Res
     match found {
         Ok(found) => Ok(Some(found)),
         Err(ClientError::MayNotRead(_)) if !watch::is_replaced(client).await => Ok(None),
-        Err(error) => Err(ClientError::Unreachable(error.to_string())),
+        Err(error) => Err(ClientError::Unreachable(error.into())),
     }
 }
 

@@ -99,11 +99,7 @@ pub(super) fn despite_silence<T>(
 }
 
 pub(super) fn may_pass(error: &ClientError) -> bool {
-    !error.is_pruned()
-        && matches!(
-            error,
-            ClientError::Unreachable(_) | ClientError::BadAnswer { .. } | ClientError::NotFound(_)
-        )
+    matches!(error, ClientError::Unreachable(_) | ClientError::BadAnswer { .. } | ClientError::NotFound(_))
 }
 
 pub(super) fn failure(location: &Location, error: Error) -> Failure {

@@ -240,7 +240,7 @@ impl Service<'_> {
                     follower.height() < wanted || !blocks.is_empty()
                 }
                 Some(Err(error)) if may_pass(&error) && !runtime.block_on(is_replaced(client)) => {
-                    self.health.facts().obstacle = Some(outage.note(output, &error.to_string()));
+                    self.health.facts().obstacle = Some(outage.note(output, &error.into()));
                     false
                 }
                 Some(Err(error)) => {

@@ -47,9 +47,11 @@ impl Source<'_> {
         let mut tries = 1;
         let (state, block) = loop {
             match self.runtime.block_on(self.checkpoint(&mut steps)) {
-                Err(Stop::Ledger(ClientError::NotFound(_))) if tries < DOWNLOADS => tries += 1,
+                Err(Stop::Ledger(ClientError::NotFound(_) | ClientError::Pruned(_))) if tries < DOWNLOADS => {
+                    tries += 1
+                }
                 // A young ledger has no checkpoint.
-                Err(Stop::Ledger(ClientError::NotFound(_))) if skips_history => {
+                Err(Stop::Ledger(ClientError::NotFound(_) | ClientError::Pruned(_))) if skips_history => {
                     return self.follower(copy, false);
                 }
                 done => break done?,
@@ -92,7 +94,7 @@ impl Source<'_> {
         };
         let mut next = 0;
         while next < length {
-            let behind = || ClientError::Unreachable("a gateway is behind the checkpoint".to_owned());
+            let behind = || ClientError::Unreachable("a gateway is behind the checkpoint".into());
             let page = self.runtime.block_on(pages.next())?.ok_or_else(behind)?;
             for entry in page.into_iter().take_while(|entry| entry.index < length) {
                 base.add_entry(topic, entry.index, entry.entry)?;

@@ -128,9 +128,9 @@ impl Read<'_> {
 
     fn incomplete(&self, error: ClientError) -> Failure {
         match error {
-            ClientError::NotFound(why) if error.is_pruned() => Failure::new(ErrorCode::Pruned)
+            ClientError::Pruned(_) => Failure::new(ErrorCode::Pruned)
                 .what(format!("no replica that was asked has all entries of {}", shown(&self.topic)))
-                .why(why)
+                .why(error.to_string())
                 .fix("begin at a later entry: --from-index INDEX; or ask a replica that keeps all blocks"),
             // The state has the topic, so the gateways have failed.
             ClientError::NotFound(why) => ClientError::Unreachable(why).into(),
@@ -197,8 +197,7 @@ pub(super) fn leaf_from_text(text: &str) -> Result<TopicLeaf, String> {
     leaf.ok_or_else(|| "give the 80 hex digits of `leaf` in the JSON of an earlier proven list".to_owned())
 }
 
-/// The author of an entry. `None` if the node runs an older version of Quorate, which does not
-/// report authors.
+/// The author of an entry. `None` if the gateway names none.
 fn sender(entry: &v1::TopicEntry) -> Option<PublicKey> {
     entry.sender[..].try_into().ok().map(PublicKey)
 }

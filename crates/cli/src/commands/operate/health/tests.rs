@@ -54,7 +54,7 @@ fn a_transaction_that_did_not_commit_is_explained_in_words() {
 
 #[test]
 fn a_refusal_says_nothing_about_the_health() {
-    let report = Report { answer: Err("invalid peer certificate".to_owned()), ..answer(1, "normal") };
+    let report = Report { answer: Err("invalid peer certificate".into()), ..answer(1, "normal") };
     assert!(lines(&[report], None)[0].text(false).starts_with("unknown: node1 (127.0.0.1:1) refuses"));
     let (id, why) = (quorate_types::TransactionId([1; 32]), format!("a:1 refuses it ({})", ErrorCode::Busy));
     assert!(

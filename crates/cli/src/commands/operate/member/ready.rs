@@ -52,11 +52,9 @@ async fn ask_local_node(context: &Context, config: &FileConfig) -> Result<(Ready
     let tls = context.with_tls(Client::builder())?;
     let ready = node.ready_at(&tls, &url, &keys.trust().ledger()).await.map_err(|why| {
         let failure = not_following("the node", &url, &why);
-        match (has_running_node(&config.node.dir), Reason::WaitsToJoin.is_in(&why)) {
+        match (has_running_node(&config.node.dir), why.has_reason(Reason::WaitsToJoin)) {
             (_, true) => failure,
-            (true, _) => failure
-                .fix("read the node's log; to see its state: quorate node status --dir DIR")
-                .fix("a node of an older release does not answer while it waits to join: run it with this program"),
+            (true, _) => failure.fix("read the node's log; to see its state: quorate node status --dir DIR"),
             (false, _) => failure
                 .what(format!("no node runs in {}", config.node.dir.display()))
                 .fix("start it, and keep it running: quorate node run --dir DIR"),

@@ -7,7 +7,7 @@ use crate::governance::proposal::Proposal;
 use crate::governance::raising::proposals::{self, in_words, raised_text};
 use crate::governance::voters::Voters;
 use crate::governance::{as_operator, wait, what_next};
-use quorate_client::governance::{ChangeError, Raises};
+use quorate_client::governance::Raises;
 use quorate_types::TransactionId;
 
 /// Approves the raise `id`, and carries it out if it then has enough approvals. An operator who has
@@ -19,9 +19,8 @@ pub(super) async fn approve(
     approval: Approval,
 ) -> Result {
     let proposal = raises.get(id).expect("the proposal was found among these").clone();
-    let (words, application) = (in_words(proposal.plan()), proposal.plan().application.clone());
+    let words = in_words(proposal.plan());
     let held = proposals::approve(context, &mut raises, proposal, &as_operator(context).own_key()?).await?;
-    let held = held.ok_or(ChangeError::CannotHold(application))?;
     let raised = wait::conclude_raise(context, &raises, &held).await?;
     let progress = Progress {
         change: words.clone(),

@@ -6,7 +6,7 @@ use super::files::{self, Raising};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::proposal::Proposal;
-use crate::governance::raising::proposals::{self, files_advice, in_words, raised_text};
+use crate::governance::raising::proposals::{self, in_words, raised_text};
 use crate::governance::raising::reports::option_for;
 use crate::governance::raising::standing::{BY_MEMBERS, steps_in_words};
 use crate::governance::voters::Voters;
@@ -103,12 +103,7 @@ async fn by_proposal(
     };
     // Any key may send a raise that has its approvals.
     if raises.standing.approver(&own.public_key()).is_some() {
-        let held = proposals::approve(context, raises, proposal.clone(), own).await?;
-        proposal = held.ok_or_else(|| {
-            let advice = files_advice(&plan.application);
-            too_few(raises, &proposal)
-                .only_fix(format!("the members' programs are too old to hold a proposal, so {advice}"))
-        })?;
+        proposal = proposals::approve(context, raises, proposal, own).await?;
     } else if !raises.is_complete(&proposal) {
         return Err(too_few(raises, &proposal)
             .only_fix("this key is not an operator's; sign with one that is: --key FILE"));
@@ -149,9 +144,7 @@ pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
     }
     let draft = || own.signing(|own| raises.draft(&plan, &[], own));
     let proposal = joined(&raises, raising, |last| last == plan.last).map_or_else(draft, Ok)?;
-    let held = raises.propose(proposal, &own).await?;
-    proposals::warn(context, &held);
-    let proposal = held.proposal;
+    let proposal = proposals::approve(context, &mut raises, proposal, &own).await?;
     if let Some(raised) = conclude(context, &raises, &proposal).await? {
         return done(raised, Some(proposal.id()));
     }

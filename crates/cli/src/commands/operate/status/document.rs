@@ -116,12 +116,11 @@ struct Peer {
 }
 
 impl Node {
-    #[expect(deprecated, reason = "older nodes send only the old fields")]
     pub(super) fn of(report: &Report, is_connected: impl Fn(&v1::PeerStatus) -> bool) -> Self {
         let (api, state) = (report.endpoint.clone(), report.state().to_owned());
         let status = match report.answer.clone() {
             Ok(status) => status,
-            Err(why) => return Self::Silent { api, node: report.name.clone(), state, why },
+            Err(why) => return Self::Silent { api, node: report.name.clone(), state, why: why.message },
         };
         let rules = |v1::RulesStatus { application, active, known }| Rules { application, active, known };
         let peer = |peer: v1::PeerStatus| Peer {
@@ -144,12 +143,12 @@ impl Node {
             view: status.view,
             active: status.active,
             primary: status.primary,
-            stable_checkpoint: status.base,
-            local_checkpoint: status.stable,
-            pool_requests: status.custody,
-            base: status.base,
-            stable: status.stable,
-            custody: status.custody,
+            stable_checkpoint: status.stable_checkpoint,
+            local_checkpoint: status.local_checkpoint,
+            pool_requests: status.pool_requests,
+            base: status.stable_checkpoint,
+            stable: status.local_checkpoint,
+            custody: status.pool_requests,
             proposed: status.proposed,
             committed: status.committed,
             executed: status.executed,

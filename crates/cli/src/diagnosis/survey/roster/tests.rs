@@ -16,9 +16,12 @@ fn trust() -> TrustRoot {
         transport: key(100 + at),
         peer: format!("host{at}:1"),
         api: format!("http://host{at}:1"),
-        standby: false,
     };
     let genesis = Genesis {
+        format: quorate_types::GenesisFormat::V1,
+        rules: quorate_types::rules::FIRST,
+        standby: false,
+        changes: Vec::new(),
         name: "test".to_owned(),
         created: LedgerTime(1),
         app: "kv".to_owned(),
@@ -54,7 +57,7 @@ fn reports(roster: &Roster, count: usize) -> Vec<Report> {
         ledger_id: roster.ledger.0.to_vec(),
         ..Default::default()
     };
-    let answer = |at| if at + 1 < count { Ok(status(at)) } else { Err(CLOSED.to_owned()) };
+    let answer = |at| if at + 1 < count { Ok(status(at)) } else { Err(GatewayError::silent(CLOSED)) };
     (0..count).map(|at| roster.report((format!("http://host{at}:1"), answer(at)))).collect()
 }
 
@@ -64,7 +67,7 @@ fn a_silent_gateway_has_the_name_of_its_member() {
     let mut reports = reports(&roster, 4);
     assert_eq!((reports[3].name.as_deref(), reports[3].state()), (Some("node3"), "unreachable"));
     assert_eq!(roster.absent(&reports[..2]), ["node2", "node3"]);
-    reports[3] = roster.report(("http://alias:1".to_owned(), Err(CLOSED.to_owned())));
+    reports[3] = roster.report(("http://alias:1".to_owned(), Err(GatewayError::silent(CLOSED))));
     assert_eq!(reports[3].name, None);
     roster.name_the_last(&mut reports);
     assert_eq!(reports[3].name.as_deref(), Some("node3"));
@@ -85,7 +88,11 @@ fn a_member_is_asked_at_its_new_address_only_if_enough_gateways_name_it() {
     let mut all = reports(&roster, 4);
     assert_eq!(roster.missed(&all, false), ["http://new:1"]);
     assert!(roster.missed(&all[..1], true).is_empty(), "the user wants only this gateway");
-    roster.insert(&mut all, roster.report(("http://new:1".to_owned(), Err(CLOSED.to_owned()))), false);
+    roster.insert(
+        &mut all,
+        roster.report(("http://new:1".to_owned(), Err(GatewayError::silent(CLOSED)))),
+        false,
+    );
     assert_eq!((all.len(), all[3].subject().as_str()), (4, "node3 (http://new:1)"));
 }
 

@@ -3,7 +3,7 @@
 use super::standing::too_old;
 use super::{ChangeError, Result, Standing, is_signed};
 use crate::raises::RaisePlan;
-use crate::{Access, Client, Outcome, Reason, v1};
+use crate::{Access, Client, GatewayError, Outcome, Reason, v1};
 use quorate_crypto::Signer;
 use quorate_types::{Approval, Declaration, LedgerId, PublicKey, Raise, RaiseTarget, Signature, StoreId};
 use std::collections::BTreeMap;
@@ -168,9 +168,7 @@ async fn declarations(
     };
     let (mut declared, mut refusals) = (BTreeMap::new(), BTreeMap::new());
     for (endpoint, answer) in client.declare_rules(target, approvals).await {
-        match answer
-            .and_then(|wire| declaration_from(&wire).filter(is_valid).ok_or_else(|| INVALID.to_owned()))
-        {
+        match answer.and_then(|wire| declaration_from(&wire).filter(is_valid).ok_or_else(|| INVALID.into())) {
             Ok(declaration) => drop(declared.insert(declaration.vote, declaration)),
             Err(why) => drop(refusals.insert(endpoint, why)),
         }
@@ -194,7 +192,7 @@ const INVALID: &str = "its declaration is not valid";
 fn not_declared(
     statuses: &[(String, v1::Status)],
     missing: &[&str],
-    refusals: &BTreeMap<String, String>,
+    refusals: &BTreeMap<String, GatewayError>,
 ) -> Obstacle {
     let status = |name: &str| statuses.iter().find(|(_, status)| status.node == name);
     let refusal = |name: &str| status(name).and_then(|(endpoint, _)| refusals.get(endpoint));
@@ -204,7 +202,8 @@ fn not_declared(
     };
     if let Some(silent) = those(&|name| status(name).is_none()) {
         let is_silent = |endpoint: &String| statuses.iter().all(|(answered, _)| answered != endpoint);
-        let errors = refusals.clone().into_iter().filter(|(endpoint, _)| is_silent(endpoint)).collect();
+        let errors = refusals.iter().filter(|(endpoint, _)| is_silent(endpoint));
+        let errors = errors.map(|(endpoint, why)| (endpoint.clone(), why.clone())).collect();
         let members = silent.into_iter().map(str::to_owned).collect();
         return Obstacle(ChangeError::MembersAway { members, errors }, 2);
     }
@@ -214,10 +213,11 @@ fn not_declared(
         (Reason::NotNextVersion, Hindrance::Behind),
     ];
     let found = causes.into_iter().find_map(|(reason, cause)| {
-        Some((cause, those(&|name| refusal(name).is_some_and(|why| reason.is_in(why)))?))
+        Some((cause, those(&|name| refusal(name).is_some_and(|why| why.has_reason(reason)))?))
     });
     let (cause, names) = found.unwrap_or((Hindrance::Unknown, missing.to_vec()));
-    let with_why = |name: &str| (name.to_owned(), refusal(name).map_or(INVALID, String::as_str).to_owned());
+    let with_why =
+        |name: &str| (name.to_owned(), refusal(name).map_or(INVALID, |why| &why.message).to_owned());
     let members = names.into_iter().map(with_why).collect();
     let tries = if cause == Hindrance::Deadline { 1 } else { PATIENT_TRIES };
     Obstacle(ChangeError::NotDeclared { cause, members }, tries)
@@ -238,10 +238,11 @@ mod tests {
     #[test]
     fn each_refusal_has_its_own_cause() {
         let statuses = [("b:1".to_owned(), v1::Status { node: "bob".to_owned(), ..Default::default() })];
-        let error =
-            |missing, why: String| not_declared(&statuses, &[missing], &[("b:1".to_owned(), why)].into()).0;
+        let error = |missing, why: GatewayError| {
+            not_declared(&statuses, &[missing], &[("b:1".to_owned(), why)].into()).0
+        };
         assert!(
-            matches!(error("dave", String::new()), ChangeError::MembersAway { members, .. } if members == ["dave"])
+            matches!(error("dave", "".into()), ChangeError::MembersAway { members, .. } if members == ["dave"])
         );
         for (reason, expected) in [
             (Reason::NotVoting, Hindrance::NotVoting),
@@ -249,7 +250,8 @@ mod tests {
             (Reason::BadDeadline, Hindrance::Deadline),
             (Reason::WaitsToJoin, Hindrance::Unknown),
         ] {
-            let found = error("bob", crate::Cause::from(reason).tagged("any words"));
+            let status = crate::Cause::from(reason).into_status(reason.grpc_code(), "any words".to_owned());
+            let found = error("bob", GatewayError::of_status("b:1", &status));
             assert!(matches!(found, ChangeError::NotDeclared { cause, .. } if cause == expected), "{found}");
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{Hindrance, LastCopy, Roll, RulesReport};
 use crate::raises::RaiseRefusal;
-use crate::{ClientError, NotCommitted};
+use crate::{ClientError, GatewayError, NotCommitted};
 use quorate_types::{ErrorCode, LedgerTime, PublicKey, TransactionId};
 
 /// Why a change of the members or the rules was not made.
@@ -34,6 +34,9 @@ pub enum ChangeError {
     /// The member that would leave may have the only copy of history that a remaining member wants.
     #[error("{} may have the last copy of {}", .0.leaver, .0.subject())]
     LastCopy(LastCopy),
+    /// The members have changed since the proposal, which names `faults`. They would tolerate `possible`.
+    #[error("it was made for other members, and would leave f at {faults} where {possible} is possible")]
+    Outgrown { faults: u16, possible: u16 },
     /// No gateway runs on the data directory.
     #[error("the node that uses this directory does not answer")]
     NodeAway,
@@ -42,7 +45,7 @@ pub enum ChangeError {
     NodeBehind { height: u64, known: u64 },
     /// The node at `url` gives no READY. `joiner` is its name, if the address came from the change.
     #[error("the node at {url} does not confirm that it follows the ledger: {why}")]
-    NoReady { joiner: Option<String>, url: String, why: String },
+    NoReady { joiner: Option<String>, url: String, why: Box<GatewayError> },
     /// The given READY is not that of the joiner with this name.
     #[error("the READY is not for the keys and the data directory of {0:?} on this ledger")]
     OtherReady(String),
@@ -78,7 +81,7 @@ pub enum ChangeError {
     RaiseRefused(TransactionId),
     /// These members do not answer. `errors` has the addresses that fail, each with the cause.
     #[error("a raise needs every member, but {members:?} do not answer")]
-    MembersAway { members: Vec<String>, errors: Vec<(String, String)> },
+    MembersAway { members: Vec<String>, errors: Vec<(String, GatewayError)> },
     /// These members have not declared that they know the version. Each comes with its own words.
     #[error("a raise needs every member, but some refuse: {members:?}")]
     NotDeclared { cause: Hindrance, members: Vec<(String, String)> },
@@ -91,9 +94,6 @@ pub enum ChangeError {
     /// No member took the proposal, for these reasons.
     #[error("the members do not take the proposal: {0}")]
     NotHeld(String),
-    /// The approvals for the rules of this application must travel as files.
-    #[error("the programs of the members are too old to hold a proposal")]
-    CannotHold(String),
     /// The proposer has withdrawn the raise.
     #[error("the proposal {0} was withdrawn")]
     Withdrawn(TransactionId),
@@ -118,9 +118,10 @@ impl ChangeError {
             Self::Promotion | Self::OtherReady(_) | Self::NoSuchRules { .. } | Self::ValidTooLong => {
                 ErrorCode::BadInput
             }
-            Self::NoSuchProposal(_) | Self::Withdrawn(_) | Self::NotTheProposer(_) => {
-                ErrorCode::ChangeRefused
-            }
+            Self::NoSuchProposal(_)
+            | Self::Outgrown { .. }
+            | Self::Withdrawn(_)
+            | Self::NotTheProposer(_) => ErrorCode::ChangeRefused,
             _ => ErrorCode::RulesNotRaised,
         }
     }

@@ -3,7 +3,7 @@
 
 use super::quorum::{POLL_INTERVAL, RECONNECT_TIME};
 use super::{ChangeError, Presence, Result, Seating, with_addresses};
-use crate::condition::{Condition, alarm};
+use crate::condition::alarm;
 use crate::gateways::Api;
 use crate::{Access, Client, Membership, v1};
 use quorate_types::Change;
@@ -51,7 +51,7 @@ struct Holding {
 
 impl Holding {
     fn of(status: &v1::Status, history: &v1::History) -> Self {
-        let alarms = Condition::of(status).alarms;
+        let alarms = &status.alarm_details;
         let has_alarm = |kind| alarms.iter().any(|alarm| alarm.kind == kind);
         let ranges = history.lacking.iter().map(|range| range.first.max(1)..=range.last);
         let (mut lacking, damaged): (Vec<_>, _) = ranges.partition(|range| *range.end() == u64::MAX);
@@ -149,7 +149,7 @@ async fn statuses_with_history(client: &Client) -> Vec<v1::Status> {
 }
 
 fn history_of_old_node(status: &v1::Status, first_block: u64) -> v1::History {
-    let has_gap = Condition::of(status).alarm(alarm::HISTORY_GAP).is_some();
+    let has_gap = status.alarm(alarm::HISTORY_GAP).is_some();
     let votes = ["normal", "view-change", "standby"].contains(&status.state.as_str());
     let doubtful = has_gap.then_some((first_block, status.executed));
     let lacking =

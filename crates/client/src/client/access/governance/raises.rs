@@ -52,7 +52,7 @@ impl Access<'_> {
                 key.lend(move |key| RaiseProposal::new(ledger, plan, key)).await.map_err(ClientError::from)?
             }
         };
-        let held = raises.propose(proposal, &**key).await?;
+        let held = raises.approve(proposal, &**key).await?;
         Ok(match raises.reached(&held.proposal)? {
             Some(raised) => RaiseOutcome::Raised(raised),
             None if raises.is_complete(&held.proposal) => {
@@ -81,7 +81,7 @@ impl Raises {
             client.raise_proposals().await.into_iter().filter_map(|(_, found)| found.ok()).collect();
         let trust = client.trust();
         // A few gateways could hide a proposal, but there is none to hide at the newest rules.
-        let is_none = answers.iter().flatten().all(|answer| answer.proposals.is_empty())
+        let is_none = answers.iter().all(|answer| answer.proposals.is_empty())
             && (answers.len() >= trust.members().quorums().strong() + usize::from(trust.members().is_pair())
                 || trust.genesis().app == operation::APP
                     && client.access().rules_version(raise::LEDGER).await? >= rules::NEWEST);
@@ -93,7 +93,7 @@ impl Raises {
         let (standing, answers) = tokio::join!(Standing::read(&client), client.raise_proposals());
         let (standing, mut board) = (standing?, RaiseBoard::new(client.trust().ledger()));
         let facts = standing.facts();
-        for answer in answers.into_iter().filter_map(|(_, answer)| answer.ok().flatten()) {
+        for answer in answers.into_iter().filter_map(|(_, answer)| answer.ok()) {
             board.unite(&answer.proposals, &facts);
         }
         Ok(Self { client, standing, board })
@@ -153,32 +153,16 @@ impl Raises {
         proposal
     }
 
-    /// Approves `proposal` with `key`, and hands it to all members. Returns `None` if their programs are too
-    /// old to hold proposals.
+    /// Approves `proposal` with `key`, and hands it to all members.
     ///
     /// # Errors
     /// If the key is no operator's, no member takes the proposal, or it was withdrawn.
-    pub async fn approve(
-        &mut self,
-        proposal: RaiseProposal,
-        key: impl Into<SigningKey>,
-    ) -> Result<Option<Held>> {
+    pub async fn approve(&mut self, proposal: RaiseProposal, key: impl Into<SigningKey>) -> Result<Held> {
         let key = QueuedKey::new(key);
         self.standing.check_approver(&key.public_key())?;
         let proposal = signed(proposal, &key, |proposal, key| proposal.approve(key)).await?;
-        match self.hand_in(&proposal).await? {
-            Some(held) if held.proposal.is_withdrawn() => Err(ChangeError::Withdrawn(proposal.id())),
-            held => Ok(held),
-        }
-    }
-
-    /// Like [`Raises::approve`], but fails if the proposal needs further approvals and no member can hold it.
-    pub async fn propose(&mut self, proposal: RaiseProposal, key: impl Into<SigningKey>) -> Result<Held> {
-        match self.approve(proposal.clone(), key).await? {
-            Some(held) => Ok(held),
-            None if self.is_complete(&proposal) => Ok(Held { proposal, only_by: None }),
-            None => Err(ChangeError::CannotHold(proposal.plan().application.clone())),
-        }
+        let held = self.hand_in(&proposal).await?;
+        if held.proposal.is_withdrawn() { Err(ChangeError::Withdrawn(proposal.id())) } else { Ok(held) }
     }
 
     /// Withdraws `proposal`. Its approvals stay valid signatures until its deadline.
@@ -191,35 +175,29 @@ impl Raises {
             return Err(ChangeError::NotTheProposer(proposal.proposer()));
         }
         let proposal = signed(proposal, &key, |proposal, key| proposal.withdraw(key)).await?;
-        self.hand_in(&proposal)
-            .await?
-            .ok_or_else(|| ChangeError::CannotHold(proposal.plan().application.clone()))
+        self.hand_in(&proposal).await
     }
 
-    async fn hand_in(&mut self, proposal: &RaiseProposal) -> Result<Option<Held>> {
+    async fn hand_in(&mut self, proposal: &RaiseProposal) -> Result<Held> {
         let (facts, id) = (self.standing.facts(), proposal.id());
         self.board.add(&proposal.to_wire(), &facts).map_err(ChangeError::BadProposal)?;
-        let (mut holders, mut old, mut errors) = (0, 0, Vec::new());
+        let (mut holders, mut errors) = (0, Vec::new());
         for (endpoint, answer) in self.client.put_raise_proposal(proposal).await {
             match answer {
-                Ok(Some(held)) => holders += usize::from(self.board.add(&held, &facts) == Ok(id)),
-                Ok(None) => old += 1,
+                Ok(held) => holders += usize::from(self.board.add(&held, &facts) == Ok(id)),
                 Err(why) => errors.push(format!("{endpoint}: {why}")),
             }
-        }
-        if holders == 0 && old > 0 {
-            return Ok(None);
         }
         if holders == 0 {
             // The members take no approval of a proposal that another operator has just carried out.
             self.standing = Standing::read(&self.client).await?;
             if self.reached(proposal)?.is_some() && !proposal.is_withdrawn() {
-                return Ok(Some(Held { proposal: proposal.clone(), only_by: None }));
+                return Ok(Held { proposal: proposal.clone(), only_by: None });
             }
             return Err(ChangeError::NotHeld(errors.join("; ")));
         }
         let only_by = (holders < self.client.trust().members().quorums().weak()).then_some(holders);
-        Ok(self.board.get(id).map(|held| Held { proposal: held.clone(), only_by }))
+        Ok(Held { proposal: self.board.get(id).unwrap_or(proposal).clone(), only_by })
     }
 
     /// Carries out `proposal`, which has enough approvals. Fails in the same cases as [`Access::climb`].

@@ -3,7 +3,7 @@
 
 use super::{ChangeError, Result};
 use crate::signing::QueuedKey;
-use crate::{Access, Builder, Client, v1};
+use crate::{Access, Builder, Client, GatewayError, v1};
 use quorate_crypto::Signer;
 use quorate_custody::SigningKey;
 use quorate_types::{Change, ErrorCode, LedgerId, PublicKey, Ready, Seq, Signature, StoreId};
@@ -51,14 +51,14 @@ impl Node {
     ///
     /// # Errors
     /// Says why the answer holds none.
-    pub async fn ready_at(&self, tls: &Builder, url: &str, ledger: &LedgerId) -> Result<Ready, String> {
+    pub async fn ready_at(&self, tls: &Builder, url: &str, ledger: &LedgerId) -> Result<Ready, GatewayError> {
         let answers = [tls.ready_of(url).await?];
         if answers[0].store != self.store.0 {
-            return Err("the node at this address uses another data directory".to_owned());
+            return Err("the node at this address uses another data directory".into());
         }
         let signed =
             self.keys.iter().rev().find_map(|vote| newest_signed(ledger, &answers, *vote, self.store));
-        signed.ok_or_else(|| "the node has no keys and no data directory that need admitting".to_owned())
+        signed.ok_or_else(|| "the node has no keys and no data directory that need admitting".into())
     }
 }
 
@@ -107,7 +107,7 @@ impl Access<'_> {
             ReadyFrom::Key(key, node) => self.sign_ready(key, node).await,
             ReadyFrom::Address(tls, url, node) => {
                 let found = node.ready_at(tls, url, ledger).await;
-                found.map_err(|why| ChangeError::NoReady { joiner: None, url: url.clone(), why })
+                found.map_err(|why| ChangeError::NoReady { joiner: None, url: url.clone(), why: why.into() })
             }
             ReadyFrom::Joiner(tls) => {
                 let mut found = Node::new(store, vec![vote]).ready_at(tls, &joiner.api, ledger).await;
@@ -122,7 +122,7 @@ impl Access<'_> {
                 found.map_err(|why| ChangeError::NoReady {
                     joiner: Some(joiner.name.clone()),
                     url: joiner.api.clone(),
-                    why,
+                    why: why.into(),
                 })
             }
         };

@@ -1,6 +1,6 @@
 //! Tests a stream of blocks whose caller changes gateways, or keeps cancelling its wait.
 
-use super::gaps::respond_with;
+use super::gaps::{pruned, respond_with};
 use super::links::{ends, framed};
 use super::*;
 use futures_util::FutureExt;
@@ -30,9 +30,7 @@ async fn stream(mocks: &[Mock]) -> BlockReader {
                     let from = usize::try_from(v1::SubscribeRequest::decode(request).unwrap().from_height);
                     Ok(blocks[..last].iter().skip(from.unwrap() - 1).map(framed).collect())
                 }
-                (_, "Subscribe") => {
-                    Err(Status::out_of_range("it has removed block 1; it has the blocks from 20 on"))
-                }
+                (_, "Subscribe") => Err(pruned(Code::OutOfRange, 20)),
                 _ => Err(Status::unimplemented("")),
             };
             respond_with(request, answer).await

@@ -1,5 +1,5 @@
-//! Tests that reads say what they lack: beside gateways that have pruned blocks, are down, run an
-//! earlier version, or lie.
+//! Tests that reads say what they lack: beside gateways that have pruned blocks, are down, lack
+//! a method, or lie.
 
 use super::links::framed;
 use super::*;
@@ -18,23 +18,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Clone, Default)]
 struct Mock {
     is_down: bool,
+    /// Whether it knows no method at all.
+    is_outdated: bool,
     blocks: Arc<Vec<v1::Block>>,
     /// How many of the first blocks it has pruned.
     pruned: u64,
-    /// Its list of expiring keys, and its value for `may_lack`. `None` if it lacks `ReadList`.
+    /// Its list of expiring keys, and its value for `may_lack`. `None` if it refuses that list.
     expiring: Option<(Vec<v1::KvEntry>, bool)>,
     /// The height of its next page of keys, which grows with each page.
     height: Arc<AtomicU64>,
 }
 
+/// What a node answers that has the blocks from `first_kept` on.
+pub(super) fn pruned(code: Code, first_kept: u64) -> Status {
+    Cause::from(Reason::BlockPruned).with("first_kept", Some(first_kept)).into_status(code, String::new())
+}
+
 impl Mock {
     fn blocks_from(&self, height: u64, if_pruned: Code) -> Result<impl Iterator<Item = Vec<u8>>, Status> {
         if height <= self.pruned {
-            let why = format!(
-                "this node has removed block {height}; it has the blocks from {} on",
-                self.pruned + 1
-            );
-            return Err(Status::new(if_pruned, why));
+            return Err(pruned(if_pruned, self.pruned + 1));
         }
         Ok(self.blocks.iter().skip(usize::try_from(height).unwrap() - 1).map(framed))
     }
@@ -42,6 +45,7 @@ impl Mock {
     fn answer(&self, method: &str, request: Bytes) -> Result<Vec<Vec<u8>>, Status> {
         match (method, &self.expiring) {
             _ if self.is_down => Err(Status::unavailable("down")),
+            _ if self.is_outdated => Err(Status::unimplemented("")),
             ("Subscribe", _) => {
                 let from = v1::SubscribeRequest::decode(request).unwrap().from_height;
                 Ok(self.blocks_from(from, Code::OutOfRange)?.collect())
@@ -56,20 +60,21 @@ impl Mock {
                 let page = Some(v1::ReadLocalResponse { entries, height, ..Default::default() });
                 Ok(vec![framed(&v1::ListPage { page, may_lack: *may_lack, proof: None })])
             }
-            ("ReadLocal", _) => {
-                let v1::ReadLocalRequest { query, asked_ms } = Message::decode(request).unwrap();
-                let Some(Query::KvScan(scan)) = query else {
-                    return Err(Status::invalid_argument("no query"));
+            ("ReadList", None) => {
+                let v1::ReadListRequest { list, asked_ms, .. } = Message::decode(request).unwrap();
+                let Some(v1::read_list_request::List::Keys(scan)) = list else {
+                    return Err(Status::invalid_argument("no list"));
                 };
                 let key = vec![u8::from(scan.after.is_some())];
-                Ok(vec![framed(&v1::ReadLocalResponse {
+                let page = Some(v1::ReadLocalResponse {
                     height: self.height.fetch_add(1, Ordering::Relaxed),
                     entries: vec![v1::KvEntry { key: key.clone(), ..Default::default() }],
                     more: Some(scan.after.is_none()),
                     next: key,
                     asked_ms,
                     ..Default::default()
-                })])
+                });
+                Ok(vec![framed(&v1::ListPage { page, may_lack: false, proof: None })])
             }
             _ => Err(Status::unimplemented("")),
         }
@@ -117,7 +122,7 @@ async fn a_block_counts_as_pruned_if_none_sends_it_and_two_of_four_say_so() {
     let first = async |mocks: &[&Mock]| BlockReader::new(serve(mocks).await, 1).next().await;
     let error = first(&[down, pruned, down, pruned, down]).await.unwrap_err();
     assert!(error.is_pruned() && error.to_string().contains("no answer from"), "{error}");
-    assert_eq!((error.code(), first_kept(&error.to_string())), (ErrorCode::Pruned, Some(3)));
+    assert_eq!((error.code(), error.first_kept()), (ErrorCode::Pruned, Some(3)));
     assert!(first(&[pruned, pruned, pruned, &whole]).await.is_ok());
     let alone = first(&[pruned, down, down, down]).await;
     assert!(matches!(alone, Err(ClientError::Unreachable(_))), "one liar could say this: {alone:?}");
@@ -166,7 +171,19 @@ async fn a_resumed_watch_reports_an_expiry_or_a_gap() {
 }
 
 #[tokio::test]
-async fn a_list_from_an_earlier_node_names_its_blocks() {
+async fn a_gateway_that_lacks_a_method_is_passed_over_and_at_last_must_be_upgraded() {
+    let outdated = &Mock { is_outdated: true, ..Mock::default() };
+    let page = async |mocks: &[&Mock]| {
+        Pager::new(serve(mocks).await).await.page(Query::KvScan(KvScan::default())).await
+    };
+    assert!(page(&[outdated, outdated, &Mock::default()]).await.is_ok());
+    let error = page(&[outdated; 3]).await.unwrap_err();
+    assert!(error.to_string().contains("upgrade the nodes"), "{error}");
+    assert_eq!(error.failures().iter().filter(|(_, one)| one.has_reason(Reason::Unsupported)).count(), 3);
+}
+
+#[tokio::test]
+async fn a_list_from_several_states_names_its_blocks() {
     let at = |height| Mock { height: Arc::new(AtomicU64::new(height)), ..Mock::default() };
     let mut pager = Pager::new(serve(&[&at(7)]).await).await;
     for after in [None, Some(vec![0])] {

@@ -10,7 +10,7 @@ use quorate_types::ErrorCode;
 use std::sync::Mutex;
 
 /// Starts a gateway with `blocks`. Also returns the heights at which its subscriptions begin.
-async fn serve(blocks: Vec<v1::Block>, has_headers: bool) -> (Arc<Pool>, Arc<Mutex<Vec<u64>>>) {
+async fn serve(blocks: Vec<v1::Block>) -> (Arc<Pool>, Arc<Mutex<Vec<u64>>>) {
     let subscriptions = Arc::<Mutex<Vec<u64>>>::default();
     let noted = subscriptions.clone();
     let answer = move |method: &str, request: axum::body::Bytes| {
@@ -21,7 +21,7 @@ async fn serve(blocks: Vec<v1::Block>, has_headers: bool) -> (Arc<Pool>, Arc<Mut
         match method {
             "GetBlock" => Ok(vec![framed(rest.next().ok_or_else(|| Status::not_found(""))?)]),
             "GetStatus" => Ok(vec![framed(&status(3))]),
-            "GetHeaders" if has_headers => {
+            "GetHeaders" => {
                 let link = |block: v1::Block| v1::CertifiedHeader {
                     header: block.header,
                     certificate: block.certificate,
@@ -58,20 +58,17 @@ fn sparsely_certified(value: &str) -> Vec<v1::Block> {
 
 #[tokio::test]
 async fn m8_a_block_needs_a_certificate_that_its_successors_lead_to() {
-    for has_headers in [true, false] {
-        let mut blocks = sparsely_certified("true");
-        let (pool, _) = serve(blocks.clone(), has_headers).await;
-        let (old, new, newest) =
-            tokio::join!(read_block(&pool, 1), read_block(&pool, 4), read_block(&pool, 0));
-        assert_eq!(old.unwrap().hash.0[..], blocks[0].header_hash);
-        assert_eq!((new.unwrap_err().code(), newest.unwrap().header.height.get()), (ErrorCode::TooOld, 3));
+    let mut blocks = sparsely_certified("true");
+    let (pool, _) = serve(blocks.clone()).await;
+    let (old, new, newest) = tokio::join!(read_block(&pool, 1), read_block(&pool, 4), read_block(&pool, 0));
+    assert_eq!(old.unwrap().hash.0[..], blocks[0].header_hash);
+    assert_eq!((new.unwrap_err().code(), newest.unwrap().header.height.get()), (ErrorCode::TooOld, 3));
 
-        for (at, invented) in sparsely_certified("false").into_iter().enumerate().take(3) {
-            blocks[at] = v1::Block { certificate: blocks[at].certificate.take(), ..invented };
-            let (pool, _) = serve(blocks.clone(), has_headers).await;
-            for read in [read_block(&pool, 1).await, BlockReader::new(pool.clone(), 1).next().await] {
-                assert_eq!(read.unwrap_err().code(), ErrorCode::AnswerInvalid);
-            }
+    for (at, invented) in sparsely_certified("false").into_iter().enumerate().take(3) {
+        blocks[at] = v1::Block { certificate: blocks[at].certificate.take(), ..invented };
+        let (pool, _) = serve(blocks.clone()).await;
+        for read in [read_block(&pool, 1).await, BlockReader::new(pool.clone(), 1).next().await] {
+            assert_eq!(read.unwrap_err().code(), ErrorCode::AnswerInvalid);
         }
     }
 }
@@ -80,7 +77,7 @@ async fn m8_a_block_needs_a_certificate_that_its_successors_lead_to() {
 async fn a_certificate_loses_a_signature_that_a_gateway_has_added() {
     let mut blocks = sparsely_certified("");
     blocks[2].certificate.as_mut().unwrap().votes.insert(1, v1::Vote { member: 3, signature: vec![1; 64] });
-    let (certificate, _) = read_block(&serve(blocks, true).await.0, 3).await.unwrap().certificate.unwrap();
+    let (certificate, _) = read_block(&serve(blocks).await.0, 3).await.unwrap().certificate.unwrap();
     assert_eq!(
         (certificate.signatures.len(), trust_root().check_certificate(&certificate).unwrap().len()),
         (3, 3)
@@ -90,7 +87,7 @@ async fn a_certificate_loses_a_signature_that_a_gateway_has_added() {
 #[tokio::test]
 async fn streams_share_blocks_and_one_that_falls_behind_joins_again() {
     let blocks = ledger(&trust_root(), vec![vec![put("a", &"x".repeat(900_000))]; 7]);
-    let (pool, subscriptions) = serve(blocks, true).await;
+    let (pool, subscriptions) = serve(blocks).await;
     let followers = Followers::new(pool);
     let [mut quick, mut beside, mut slow, mut stuck] =
         [1; 4].map(|from| Blocks::new(followers.clone(), from));

@@ -175,8 +175,6 @@ fn the_output_of_client_list_adds_only_its_active_clients() {
         "frozen since block 7",
         "removed in block 7",
         "replaced in block 7 or earlier, ends 2026-01-01T00:00:00Z",
-        // As 0.3.0 prints it.
-        "replaced in block 7, ends 2026-01-01T00:00:00Z",
     ] {
         for text in [
             format!("NAME\tKEY\tSTATE\nshop\tK1\tactive\nformer\tK3\t{state}\ntill\tK2\tactive\n"),
