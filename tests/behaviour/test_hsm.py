@@ -126,8 +126,7 @@ def test_an_operator_deploys_200_kb_and_approves(agents, tmp_path):
         assert (net.folder / "large.wasm").write_bytes(wasmtime.wat2wasm(source)) > 200_000
         run("ann", "contract deploy large --wasm large.wasm")
         assert run("client", "contract call large x")["output"] == "1"
-        run("ann", f"operator add dora {net.new_key('dora')}")
-        run("ann", "operator approvals 2")
+        run("ann", f"operator add dora {net.new_key('dora')} --approvals 2")
         eve = net.new_key("eve")
         run("ann", f"proposal approve {run('dora', f'client add eve {eve}')['proposal']}")
         assert run("eve", "kv put a b")["outcome"] == "committed"

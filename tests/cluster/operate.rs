@@ -10,6 +10,7 @@ pub(crate) mod by_hand;
 mod cards;
 mod client_lists;
 mod consortium;
+mod first_block;
 mod founding;
 mod member_checks;
 pub(crate) mod members;

@@ -1,6 +1,6 @@
 //! Says what is unproven in results that are plain lists or gRPC messages.
 
-use crate::client::{AccessProposal, ChangeProposal, ClientKey, OperatorKey};
+use crate::client::{ChangeProposal, ClientKey, OperatorKey};
 use quorate_api::v1;
 use quorate_types::contracts::ContractRecord;
 use quorate_types::roles::Role;
@@ -25,7 +25,7 @@ macro_rules! unproven {
 
 unproven!("*" in v1::Status, v1::Waits, v1::Members, v1::Predecessor);
 unproven!("completeness" in [OperatorKey], [Role], [(String, ContractRecord)]);
-unproven!("completeness" in [AccessProposal], [ChangeProposal]);
+unproven!("completeness" in [ChangeProposal]);
 
 impl Unproven for [ClientKey] {
     fn unproven(&self) -> &'static [&'static str] {

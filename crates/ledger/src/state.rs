@@ -16,8 +16,8 @@ use quorate_crypto::header_hash;
 use quorate_state::tree::{Changes, Tree};
 use quorate_types::roles::{PendingChanges, RoleKey};
 use quorate_types::{
-    Digest, Epoch, Header, LedgerTime, MemberSet, Pending, PendingAccess, PublicKey, RegistryMode, Seq,
-    SessionId, SessionLeaf, StateKey, TransactionId, ViewTimeouts, limits,
+    Digest, Epoch, Header, LedgerTime, MemberSet, Pending, PublicKey, RegistryMode, Seq, SessionId,
+    SessionLeaf, StateKey, TransactionId, ViewTimeouts, limits,
 };
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -33,7 +33,7 @@ pub struct State {
     /// sessions. Thanks to this copy, queries on `State` never read from disk.
     own: Leaves,
     /// The grants among those leaves, arranged for searching.
-    roles: RoleIndex,
+    pub(crate) roles: Arc<RoleIndex>,
     pub(crate) modules: Arc<Modules>,
 }
 
@@ -71,7 +71,7 @@ impl State {
         let own = tree.leaves(&StateKey::OWN, &[]).map(|leaf| leaf.map(|(key, value)| (key, value.into())));
         let own = own.collect::<Result<_, _>>()?;
         Ok(Self {
-            roles: RoleIndex::of(&own),
+            roles: RoleIndex::of(&own).into(),
             modules: Arc::default(),
             config,
             height: header.height,
@@ -192,18 +192,8 @@ impl State {
         registry::person(self.get(&StateKey::OperatorRecord(operator)), operator)
     }
 
-    /// An access proposal asks to change clients, operators or settings (protocol section A). Lists
-    /// the access proposals that still need approvals, including those that have expired. Omits those
-    /// that only [`State::change_proposals`] can decode.
-    pub fn access_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingAccess)> {
-        prefixed(self.leaves(), &StateKey::ACCESS_PROPOSALS, &[]).filter_map(|(key, leaf)| {
-            let id = key.strip_prefix(&StateKey::ACCESS_PROPOSALS)?.try_into().ok()?;
-            Some((TransactionId(id), PendingAccess::from_bytes(leaf).ok()?))
-        })
-    }
-
-    /// Like [`State::access_proposals`], but includes changes of applications, roles and budgets.
-    pub fn change_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingChanges)> {
+    /// The proposals that still need approvals, including those that have expired, except changes of members.
+    pub fn access_proposals(&self) -> impl Iterator<Item = (TransactionId, PendingChanges)> {
         self.of_kind(&StateKey::ACCESS_PROPOSALS, &[]).filter_map(|(id, leaf)| {
             Some((TransactionId(id.try_into().ok()?), PendingChanges::from_bytes(leaf).ok()?))
         })

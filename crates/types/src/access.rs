@@ -53,6 +53,7 @@ pub enum AccessRequest {
 /// One change to access rights or to another ledger setting. A change may identify a client by any
 /// of the client's keys. The change then applies to all of that client's keys, past and present.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum AccessChange {
     /// Adds a client, which can then send transactions.
     AddClient(NamedKey),
@@ -145,19 +146,6 @@ pub struct OperatorRecord {
     pub left: Option<Seq>,
     /// The operator's name.
     pub name: String,
-}
-
-/// The state leaf that stores proposed access changes until enough operators approve them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PendingAccess {
-    /// The operator that proposed the changes.
-    pub proposer: PublicKey,
-    /// The last ledger time at which operators can approve the changes.
-    pub until: LedgerTime,
-    /// The operators that have approved the changes, sorted.
-    pub approvals: Vec<PublicKey>,
-    /// The changes, in order.
-    pub changes: Vec<AccessChange>,
 }
 
 /// The approvals that count (A4): one for each person, and none by a key that is not an operator's now.
@@ -430,54 +418,6 @@ impl OperatorRecord {
         let name = read_text(&mut reader)?;
         reader.end()?;
         Ok(Self { person, left, name })
-    }
-}
-
-impl PendingAccess {
-    /// Encodes this value as a leaf of the state.
-    pub fn to_bytes(&self) -> Vec<u8> {
-        let mut writer = Writer::untagged();
-        Self::write_head(&mut writer, (&self.proposer, self.until, &self.approvals));
-        write_changes(&mut writer, &self.changes);
-        writer.finish()
-    }
-
-    pub(crate) fn write_head(
-        writer: &mut Writer,
-        (proposer, until, approvals): (&PublicKey, LedgerTime, &[PublicKey]),
-    ) {
-        writer.fixed(&proposer.0).u64(until.0).count(approvals.len());
-        for operator in approvals {
-            writer.fixed(&operator.0);
-        }
-    }
-
-    /// Decodes a proposal from its state leaf, but skips the list `changes`, which stays empty. The
-    /// ledger needs that list only when it applies the proposal.
-    ///
-    /// # Errors
-    /// If the fields before `changes` are truncated or invalid.
-    pub fn without_changes(bytes: &[u8]) -> Result<Self, LayoutError> {
-        Self::read_head(&mut Reader::new(bytes))
-    }
-
-    pub(crate) fn read_head(reader: &mut Reader<'_>) -> Result<Self, LayoutError> {
-        let (proposer, until) = (PublicKey(reader.array()?), LedgerTime(reader.u64()?));
-        let count = reader.count(limits::MAX_GENESIS_KEYS, "approvals")?;
-        let approvals = (0..count).map(|_| Ok(PublicKey(reader.array()?))).collect::<Result<_, _>>()?;
-        Ok(Self { proposer, until, approvals, changes: Vec::new() })
-    }
-
-    /// Decodes a leaf of the state.
-    ///
-    /// # Errors
-    /// If `bytes` is truncated, is malformed, or has trailing data.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
-        let mut reader = Reader::new(bytes);
-        let pending = Self::read_head(&mut reader)?;
-        let changes = read_changes(&mut reader)?;
-        reader.end()?;
-        Ok(Self { changes, ..pending })
     }
 }
 

@@ -23,6 +23,7 @@ macro_rules! error_codes {
     ($($variant:ident = $code:literal, exit $exit:literal, $what:literal, $why:literal, $fix:literal;)*) => {
         /// An error with a stable code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+        #[non_exhaustive]
         pub enum ErrorCode { $(#[doc = $what] $variant),* }
 
         impl ErrorCode {
@@ -104,7 +105,7 @@ error_codes! {
     AlreadyInitialised = "Q0802", exit 9, "the data directory exists already", "no command overwrites a data directory", "choose another directory; or, if its files are damaged or outdated: quorate node set-aside";
     StoreOfAnother = "Q0803", exit 9, "the data directory belongs to another node", "its ledger id or member keys differ from this node's", "use the directory of this node";
     StoreLocked = "Q0804", exit 9, "the data directory is in use", "another process holds its lock", "stop that process first";
-    StoreTooNew = "Q0805", exit 9, "the data directory has a newer format", "it was written by a newer version", "use that version; to go back, let it convert the directory: quorate node downgrade";
+    StoreTooNew = "Q0805", exit 9, "the data directory has a newer format", "it was written by a newer version", "use that version, or a later one";
     StoreCorrupt = "Q0806", exit 74, "the store is damaged", "durable data has become unreadable, so this member may have lost votes", "treat the disk as lost: run quorate node set-aside, then quorate backup restore if there is a backup, then: quorate node recover";
     Amnesia = "Q0807", exit 9, "this node has lost votes", "peers hold votes of this node that are missing from its log, so its data directory is outdated", "it continues as a learner, without voting; restore the right disk, or stop the node and run quorate node set-aside, then: quorate node recover";
     ProgramTooOld = "Q0808", exit 9, "this program is too old for the ledger", "the ledger follows rules that only a newer version of the program knows", "start the node with the version that the other members run; its data directory is sound";

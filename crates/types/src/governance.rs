@@ -3,6 +3,7 @@
 //! *leaves*, the key-value entries of the ledger's state.
 
 use crate::bytes::{LedgerId, PublicKey, Signature, StoreId, TransactionId};
+use crate::contracts::ContractRefusal;
 use crate::genesis::{Genesis, GenesisMember};
 use crate::header::{BlockCertificate, Header};
 use crate::ids::{Epoch, Seq};
@@ -10,6 +11,7 @@ use crate::layout::{LayoutError, Reader, Writer};
 use crate::limits;
 use crate::members::{Member, Members};
 use crate::quorum::QuorumError;
+use crate::roles::RoleRefusal;
 use crate::time::LedgerTime;
 use bincode::{Decode, Encode};
 
@@ -104,9 +106,10 @@ pub struct Ready {
     pub signature: Signature,
 }
 
-/// Why the ledger refuses a membership change. The refused transaction fails, and its output is one
+/// Why the ledger refuses a change. The refused transaction fails, and its output is one
 /// byte that encodes the reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum Refusal {
     /// The sender is not an operator.
     NotAnOperator,
@@ -168,9 +171,14 @@ pub enum Refusal {
     NoSuchLease,
     /// A new key is cryptographically weak, so its signatures would prove nothing.
     WeakKey,
+    /// A reason that only changes of applications, roles and budgets have.
+    Role(RoleRefusal),
+    /// A reason that only changes of contracts have.
+    Contract(ContractRefusal),
 }
 
 impl Refusal {
+    /// The reasons without fields, in the order of their codes.
     const ALL: [Self; 26] = [
         Self::NotAnOperator,
         Self::NoSuchProposal,
@@ -202,13 +210,22 @@ impl Refusal {
 
     /// The byte that encodes this refusal in a transaction's output.
     pub fn code(self) -> u8 {
-        let index = Self::ALL.iter().position(|other| *other == self).expect("all are listed");
-        u8::try_from(index + 1).expect("few")
+        match self {
+            Self::Role(refusal) => refusal.code(),
+            Self::Contract(refusal) => refusal.code(),
+            _ => {
+                let index = Self::ALL.iter().position(|other| *other == self).expect("all are listed");
+                u8::try_from(index + 1).expect("few")
+            }
+        }
     }
 
     /// The refusal that `code` encodes, or `None` if the code is unknown.
     pub fn from_code(code: u8) -> Option<Self> {
-        Self::ALL.get(usize::from(code).checked_sub(1)?).copied()
+        let plain = Self::ALL.get(usize::from(code).checked_sub(1)?).copied();
+        plain
+            .or(RoleRefusal::from_code(code).map(Self::Role))
+            .or(ContractRefusal::from_code(code).map(Self::Contract))
     }
 }
 
@@ -251,6 +268,8 @@ impl std::fmt::Display for Refusal {
             }
             Self::NoSuchLease => "no client has a lease with this name",
             Self::WeakKey => "a new key is malformed or weak: its owner must make another one",
+            Self::Role(refusal) => return refusal.fmt(f),
+            Self::Contract(refusal) => return refusal.fmt(f),
         })
     }
 }

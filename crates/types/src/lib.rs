@@ -109,10 +109,10 @@ pub mod text_file;
 pub mod time;
 pub mod transaction;
 
-pub use access::{AccessChange, AccessRequest, KeyRecord, OperatorRecord, PendingAccess, ViewTimeouts};
+pub use access::{AccessChange, AccessRequest, KeyRecord, OperatorRecord, ViewTimeouts};
 pub use bytes::{Digest, LedgerId, PublicKey, Signature, StoreId, TransactionId};
 pub use error_code::ErrorCode;
-pub use genesis::{Genesis, GenesisMember, NamedKey, Parameters, RegistryMode};
+pub use genesis::{Genesis, GenesisFormat, GenesisMember, NamedKey, Parameters, RegistryMode};
 pub use governance::{Change, Governance, Handover, Joiner, MemberSet, Pending, Ready, Refusal, Seat};
 pub use header::{Block, BlockCertificate, CertificateKind, CertifiedBlock, Header, PendingWork};
 pub use ids::{Epoch, Number, ReplicaId, Seq, SessionId, View};

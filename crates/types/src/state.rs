@@ -27,6 +27,7 @@ pub const KV_LEASE_REVIEW: u8 = 5;
 /// length-prefixed application name. The ledger's own namespace uses the empty name, which no
 /// application can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum StateKey<'a> {
     /// A registered client, identified by its key. The leaf is the client's human-readable name.
     Client(PublicKey),
@@ -58,7 +59,7 @@ pub enum StateKey<'a> {
     /// [`crate::KeyRecord`].
     KeyRecord(PublicKey),
     /// A proposal to change which clients and operators are registered (protocol section A). The
-    /// leaf is a [`crate::PendingAccess`].
+    /// leaf is a [`crate::roles::PendingChanges`].
     AccessProposal(TransactionId),
     /// Records that a client's old key, which a new key has replaced, expires at the given ledger
     /// time. The leaf is empty.

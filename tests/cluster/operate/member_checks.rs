@@ -65,7 +65,7 @@ fn g6_a_move_outlasts_the_proposals_and_requests_from_before_it() {
     let (promotion, moved) = overtaken_promotion(&net);
     let why = "a later decision has set the peer address of node1";
     has(&show(&net, &promotion)["obstacles"].to_string(), &[why]);
-    has(&refusal(&net, 2, &format!("proposal approve {promotion} --allow-outdated"), 4), &[why]);
+    has(&refusal(&net, 2, &format!("proposal approve {promotion}"), 4), &[why]);
     has(&refusal(&net, 1, &format!("proposal approve {waiting}"), 4), &[why]);
 
     approve(&net, 2, &propose(&net, 1, "member promote --dir node1"));
@@ -77,21 +77,22 @@ fn g6_a_move_outlasts_the_proposals_and_requests_from_before_it() {
 }
 
 #[test]
-fn under_earlier_rules_an_approval_undoes_a_move_only_on_request() {
+fn under_earlier_rules_an_approval_does_not_undo_a_move() {
     let place = Place::new();
-    let net = place.new_testnet(&[&["--standby"], &SMALL[..]].concat());
+    let net = place.new_testnet(&[&["--standby", "--first-rules"], &SMALL[..]].concat());
     up_with_rules_6(&net, "0,1");
     let (id, moved) = overtaken_promotion(&net);
     let undone = format!("it sets the peer address of node1 from {moved} back to");
-    has(&refusal(&net, 2, &format!("operator approve {id}"), 4), &[&undone, "--allow-outdated"]);
-    let approved = text(&net, 2, &format!("member approve {id} --allow-outdated"));
-    has(&approved, &[&undone, &format!("in place of   {moved}"), "node1 is the primary"]);
+    has(&refusal(&net, 2, &format!("operator approve {id}"), 4), &[&undone, "propose it again"]);
+    let again = propose(&net, 1, "member promote --dir node1");
+    has(&text(&net, 2, &format!("member approve {again}")), &["node1 is the primary"]);
+    assert_eq!(json(&net, 1, "member list")["members"][0]["peer"], moved);
 }
 
 #[test]
 fn under_earlier_rules_an_approval_names_the_f_and_the_keys_that_it_would_undo() {
     let place = Place::new();
-    let net = place.new_testnet(&SMALL);
+    let net = place.new_testnet(&[&["--first-rules"], &SMALL[..]].concat());
     up_with_rules_6(&net, "0,1,2,3");
     let [rotation, other] = [0, 1].map(|node| propose(&net, 1, &format!("member rotate --dir node{node}")));
     let [removal, lowering] =

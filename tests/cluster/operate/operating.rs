@@ -136,17 +136,19 @@ fn one_organisation(blocks: &Blocks) {
     alice.until(blocks.take(MONITORING, "quorate health"));
     assert_eq!(alice.until(&by_address(blocks.take(MONITORING, "curl --fail"))).lines().last(), Some("ok"));
 
-    // A client gets the right to write and loses it, and a second operator joins.
+    // A client gets the right to write and loses it, and a second operator joins and leaves.
     for begin in [
         "quorate key new --out shop.pem",
         "quorate key new --out next.pem",
         "quorate client remove",
         "quorate client show",
-        "quorate key new --role operator --out ann.pem",
         "quorate key new --role operator --out spare.pem",
+        "quorate key new --role operator --out ann.pem",
     ] {
         alice.run(blocks.take(ACCESS, begin));
     }
+    let removal = alice.run(blocks.take(ACCESS, "quorate operator remove"));
+    alice.run(&format!("quorate proposal approve {} --key ann.pem", proposal(&removal)));
     assert!(alice.run("quorate receipt verify proof.json").contains("removed in block"));
 
     // Carol's machine is lost. Her new machine gets a copy of her node's directory, but without the

@@ -47,7 +47,7 @@ pub(crate) fn show(net: &Net<'_>, id: &str) -> Value {
     json(net, 1, &format!("proposal show {id}"))
 }
 
-fn new_key(net: &Net<'_>, name: &str) -> String {
+pub(crate) fn new_key(net: &Net<'_>, name: &str) -> String {
     text(net, 1, &format!("-q key new --out {name}.pem")).trim().to_owned()
 }
 
@@ -146,7 +146,7 @@ fn a_batch_shows_every_client(net: &Net<'_>) {
     has(&waiting.said(), &["1 of the 2 approvals needed"]);
 
     let row = |operator| text(net, operator, "proposal list").lines().nth(1).unwrap().to_owned();
-    has(&row(1), &[&id, "you approved", "5 clients may write"]);
+    has(&row(1), &[&id, "you approved", "5 clients are registered"]);
     has(&row(2), &["needs your approval"]);
     has(&text(net, 1, "member list"), &["quorate proposal list", &net.api(0)]);
     let operators = [1, 2].map(|number| text(net, 1, &format!("-q key show {}", as_operator(number, "")[2])));
@@ -159,7 +159,7 @@ fn a_batch_shows_every_client(net: &Net<'_>) {
     has(&refusal(net, 2, &format!("proposal approve {}", &id[..31]), 1), &["at least 32 digits"]);
     has(&refusal(net, 1, &format!("proposal approve {id}"), 4), &["one of operator2, operator3 runs"]);
     has(&text(net, 2, &format!("proposal approve {}", &id[..32])), &[&keys[4], "(from block"]);
-    has(&waiting.ends_with(0), &["5 clients may write (from block"]);
+    has(&waiting.ends_with(0), &["5 clients are registered (from block"]);
     net.json(&["kv", "put", "a", "1", "--key", "till4.pem"]);
     let ended = show(net, &id);
     assert_eq!((&ended["state"], &ended["in_force"]), (&json!("carried-out"), &json!(true)), "{ended}");

@@ -1,6 +1,8 @@
 //! Tests how several operators reach the newest rules with one approval each: by a proposal that
 //! the nodes hold, and by files.
 
+use crate::operate::by_hand::Nodes;
+use crate::operate::members::{newcomer, votes};
 use quorate_types::rules::NEWEST;
 use serde_json::Value;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -37,7 +39,6 @@ fn on_the_page(beginning: &str) -> Vec<String> {
     block.unwrap().lines().skip(1).map(line).collect()
 }
 
-/// Starts the testnet without raising its rules.
 fn start(net: &Net<'_>) {
     net.succeed(&["testnet", "up", "--detach", "--only", "0,1,2,3"]);
     until("all vote", || net.status().0);
@@ -51,7 +52,7 @@ fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
     let command = format!("to reach version {NEWEST}: quorate rules propose");
     assert!(said(&net, "status").1.contains(&command));
     let early = net.fail(&words("client remove keys/client.pem"), 4);
-    assert_eq!(early["fix"][0], "reach the newest rules first: quorate rules raise --key OPERATOR.pem");
+    assert_eq!(early["fix"][0], "raise the rules first: quorate rules raise --key OPERATOR.pem");
     let stranger = net.fail(&words("rules propose --key keys/client.pem"), 4);
     assert!(text(&stranger["why"]).contains("not an operator's key"), "{stranger}");
     let too_far = net.fail(&words("rules raise --to 99"), 4);
@@ -155,7 +156,7 @@ fn approvals_in_files_accumulate_and_say_what_they_sign() {
 #[test]
 fn without_operators_every_member_approves_once() {
     let place = Place::new();
-    let net = place.new_testnet(&[]);
+    let net = place.new_testnet(&["--first-rules"]);
     let path = net.dir().join("genesis.toml");
     let mut genesis: toml::Table = std::fs::read_to_string(&path).unwrap().parse().unwrap();
     genesis.remove("operator").unwrap();
@@ -175,4 +176,44 @@ fn without_operators_every_member_approves_once() {
         approval = said(&net, &format!("rules approve {approval} --dir node{node}")).0;
     }
     assert_eq!(net.json(&words(&format!("rules raise {approval}")))["version"], NEWEST);
+}
+
+#[test]
+fn old_rules_offer_only_the_changes_that_cannot_wait_for_a_raise() {
+    let place = Place::new();
+    let net = place.testnet_with_first_rules(&["--checkpoint-every", "4"]);
+    said(&net, "key new --out new.pem");
+    let needs_raise = |line: &str| {
+        let refused = net.fail(&words(&format!("--timeout 60s {line}")), 4);
+        assert_eq!(refused["what"], "the rules of this ledger are too old for this change", "{line}");
+    };
+    needs_raise("client add shop new.pem");
+
+    // A dead member blocks the raise, so its replacement must work without one.
+    said(&net, "kv put a 1");
+    net.succeed(&["testnet", "kill", "3"]);
+    assert_eq!(net.fail(&words("rules raise"), 4)["what"], "no answer from node3");
+    let mut nodes = Nodes(Vec::new());
+    let eve = newcomer(&net, &mut nodes, "eve", &place.host(5));
+    said(&net, &format!("member add --dir eve --peer {eve} --replace node3 --wait {ALICE}"));
+    until("eve votes", || votes(&net, &eve));
+    let raise =
+        |to| until("the rules rise", || net.run(&words(&format!("rules raise --to {to}"))).status.success());
+    raise(6);
+
+    for line in [
+        "client add shop new.pem",
+        "operator add ann new.pem",
+        "operator set --private",
+        "role allow shop write a",
+        "app add coord",
+        "contract prune",
+    ] {
+        needs_raise(line);
+    }
+    said(&net, &format!("member address eve --api http://{eve}"));
+    said(&net, "client freeze client");
+    said(&net, "client remove client");
+    raise(NEWEST);
+    said(&net, "client add shop new.pem");
 }

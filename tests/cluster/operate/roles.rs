@@ -177,3 +177,40 @@ fn a_change_that_would_mislead_is_refused_or_gets_a_warning() {
     net.succeed(&words("operator set --open"));
     assert!(warnings("role budget default 1MiB").contains("the ledger is open"));
 }
+
+#[test]
+fn a_new_client_gets_its_roles_at_once_or_hears_that_it_has_no_rights() {
+    let place = Place::new();
+    let net = place.testnet(&["-n", "1", "--allow-crash-only", "--private"]);
+    let key = |name: &str| text(&net.json(&words(&format!("key new --out {name}.pem")))["public"]).to_owned();
+    net.succeed(&words("role allow shop write shop/*"));
+
+    // Not even a quiet command reports a loss of rights that `default` makes up for.
+    net.succeed(&words("role give shop client"));
+    for line in ["role take shop client", "role revoke shop all"] {
+        let said = String::from_utf8(net.run(&words(&format!("-q {line}"))).stdout).unwrap();
+        assert!(said.contains("but the role default still lets every key read and write all"), "{said}");
+    }
+    for line in
+        ["role revoke default all", "role allow shop write shop/*", "role allow audit read --all-apps"]
+    {
+        net.succeed(&words(line));
+    }
+
+    let idle = net.json(&words(&format!("client add idle {}", key("idle"))));
+    check(&place, &idle);
+    assert!(text(&idle["warnings"][0]).contains("no rights"), "{idle}");
+    refused(&net, "client add idle idle.pem --role shop", 4, &["without the role shop", "role give shop"]);
+    let mistyped = stderr(&net, &format!("client add typo {} --role shpo", key("typo")));
+    assert!(mistyped.contains("no rights") && mistyped.contains("mistyped"), "{mistyped}");
+
+    let rows: String = (0..5).map(|at| format!("till{at},{}\n", key(&format!("till{at}")))).collect();
+    std::fs::write(net.dir().join("tills.csv"), rows).unwrap();
+    let add = words("client add --file tills.csv --role shop --role audit");
+    let added = net.json(&add);
+    assert!(added["clients"] == 5 && added["warnings"].is_null(), "{added}");
+    assert_eq!(net.json(&add)["skipped"], 5);
+    net.succeed(&words("kv put shop/a 1 --key till4.pem"));
+    net.succeed(&words("block list --key till4.pem"));
+    refused(&net, "kv put other 1 --key till4.pem", 5, &["Q0417"]);
+}

@@ -17,8 +17,7 @@ use quorate_types::roles::{Grant, LedgerChange, PendingChanges, Permission, Role
 use quorate_types::state::{SessionLeaf, StateKey, TopicLeaf};
 use quorate_types::{
     AccessRequest, Batch, Block, BlockCertificate, CertifiedBlock, Governance, Header, KeyRecord, Operations,
-    OperatorRecord, PendingAccess, Raise, SignedStatement, SignedTransaction, Transaction, TransactionResult,
-    ViewTimeouts,
+    OperatorRecord, Raise, SignedStatement, SignedTransaction, Transaction, TransactionResult, ViewTimeouts,
 };
 use std::fmt::Debug;
 
@@ -103,7 +102,7 @@ pub fn layouts(bytes: &[u8]) {
         8 => canonical(bytes, AccessRequest::from_payload, AccessRequest::to_payload),
         9 => canonical(bytes, KeyRecord::from_bytes, KeyRecord::to_bytes),
         10 => canonical(bytes, OperatorRecord::from_bytes, OperatorRecord::to_bytes),
-        11 => canonical(bytes, PendingAccess::from_bytes, PendingAccess::to_bytes),
+        11 | 17 => canonical(bytes, PendingChanges::from_bytes, PendingChanges::to_bytes),
         12 => canonical(bytes, ViewTimeouts::from_bytes, |timeouts| timeouts.to_bytes()),
         13 => canonical(bytes, StateKey::key_end_from_bytes, |(ends, key)| {
             StateKey::KeyEnd(*ends, *key).to_bytes()
@@ -111,7 +110,6 @@ pub fn layouts(bytes: &[u8]) {
         14 => canonical(bytes, Governance::from_payload, Governance::to_payload),
         15 => canonical(bytes, Raise::from_payload, Raise::to_payload),
         16 => canonical(bytes, LedgerChange::from_payload, |changes| LedgerChange::to_payload(changes)),
-        17 => canonical(bytes, PendingChanges::from_bytes, PendingChanges::to_bytes),
         18 => grant(bytes),
         19 => canonical(bytes, RoleRecord::from_bytes, |record| record.to_bytes()),
         20 => canonical(bytes, RoleNames::from_bytes, RoleNames::to_bytes),

@@ -14,8 +14,8 @@ use quorate_types::roles::{
 };
 use quorate_types::{
     AccessChange, AccessRequest, Approval, Change, Digest, Governance, KeyRecord, LedgerTime, Message,
-    NamedKey, Number, Operation, Operations, OperatorRecord, PendingAccess, PublicKey, Raise, RaiseTarget,
-    Record, RegistryMode, Seq, SessionId, SessionLeaf, Signature, StateKey, TopicLeaf, TransactionResult,
+    NamedKey, Number, Operation, Operations, OperatorRecord, PublicKey, Raise, RaiseTarget, Record,
+    RegistryMode, Seq, SessionId, SessionLeaf, Signature, StateKey, TopicLeaf, TransactionResult,
     ViewTimeouts,
 };
 use std::collections::BTreeMap;
@@ -128,7 +128,12 @@ fn fixed_layouts(seeds: &mut Vec<Seed>) {
     let (proposer, person) = (PublicKey([1; 32]), PublicKey([2; 32]));
     let (until, name) = (LedgerTime(5), "ann".to_owned());
     let record = KeyRecord { previous: Some(person), name: name.clone(), ..KeyRecord::of_first(proposer) };
-    let pending = PendingAccess { proposer, until, approvals: vec![proposer], changes: changes.clone() };
+    let pending = PendingChanges {
+        proposer,
+        until,
+        approvals: vec![proposer],
+        changes: changes.iter().cloned().map(Into::into).collect(),
+    };
     let change = Change { remove: Some(name.clone()), add: None, faults: 1 };
     let target = RaiseTarget { application: String::new(), version: 3, until };
     let approvals = vec![Approval { key: proposer, signature: Signature([3; 64]) }];
@@ -174,7 +179,7 @@ fn contract_layouts() -> [(u8, Vec<u8>); 4] {
     ]
 }
 
-fn role_layouts(pending: PendingAccess) -> [Vec<u8>; 6] {
+fn role_layouts(pending: PendingChanges) -> [Vec<u8>; 6] {
     let (role, client, budget) = (|| "acme".to_owned(), PublicKey([1; 32]), Budget(1 << 20));
     let range = KeyRange::prefix(b"acme/").behind(1);
     let grant = Grant { app: Some("kv".into()), range, rights: Rights::ReadWrite };
@@ -189,7 +194,7 @@ fn role_layouts(pending: PendingAccess) -> [Vec<u8>; 6] {
     ];
     [
         LedgerChange::to_payload(&changes),
-        PendingChanges { changes, ..pending.into() }.to_bytes(),
+        PendingChanges { changes, ..pending }.to_bytes(),
         grant.to_bytes(),
         RoleRecord { budget, grants: 1 }.to_bytes(),
         RoleNames(vec![role(), "auditor".into()]).to_bytes(),

@@ -10,7 +10,7 @@ use quorate_sandbox::{Contract, Metered, Rejection};
 use quorate_types::contracts::ContractChange::{self, Deploy, Pause, Resume};
 use quorate_types::contracts::{self, ContractRecord, ContractRefusal, RULES};
 use quorate_types::roles::LedgerChange;
-use quorate_types::{Digest, ErrorCode, rules};
+use quorate_types::{Digest, ErrorCode, Refusal};
 use std::io::Read;
 use std::path::Path;
 
@@ -50,20 +50,6 @@ impl Wasm {
         sha256(&self.bytes)
     }
 
-    /// Fails if a ledger that follows the version `active` of its rules lacks one of the module's imports.
-    pub(crate) fn need_rules(&self, active: u32) -> Result {
-        let contracts = rules::rules(active).unwrap_or_else(rules::newest).contracts;
-        if !self.metered.has_later_imports() || contracts.is_some_and(|rules| rules.has_messages) {
-            return Ok(());
-        }
-        Err(Failure::new(ErrorCode::ChangeRefused)
-            .what("this ledger cannot run the module yet")
-            .why(format!(
-                "the module imports functions that need version 7 of the rules, and the ledger follows version {active}"
-            ))
-            .fix("reach the newest rules first: quorate rules raise --key OPERATOR.pem"))
-    }
-
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> + use<> {
         let (start, guaranteed) = (self.metered.instance_fuel(), RULES.guaranteed_fuel);
         let heavy = (start >= guaranteed.into()).then(|| {
@@ -86,8 +72,7 @@ fn rejected(what: &str, rejection: &Rejection) -> Failure {
 pub(crate) async fn check_proposed(access: Access<'_>, changes: &[LedgerChange]) -> Result {
     for change in changes {
         if let LedgerChange::Contract(Deploy { module, .. }) = change {
-            let wasm = Wasm::checked("the proposed module", access.module(module).await?.map_err(refused)?)?;
-            wasm.need_rules(access.settings().await?.rules)?;
+            Wasm::checked("the proposed module", access.module(module).await?.map_err(refused)?)?;
         }
     }
     Ok(())
@@ -114,18 +99,21 @@ pub(crate) fn missing(name: &str) -> Failure {
 }
 
 pub(crate) fn refused(refusal: ContractRefusal) -> Failure {
+    super::refused(Refusal::Contract(refusal))
+}
+
+pub(super) fn advice(refusal: ContractRefusal) -> &'static [&'static str] {
     use ContractRefusal as Why;
-    Failure::new(ErrorCode::ChangeRefused).why(refusal.to_string()).refusal(refusal.code()).fix(match refusal
-    {
-        Why::BadName | Why::ReservedName => "choose another name",
-        Why::TooMuchCode => "pause a contract that is not needed: quorate contract pause NAME",
-        Why::TooManyChecks => "run the command again",
+    match refusal {
+        Why::BadName | Why::ReservedName => &["choose another name"],
+        Why::TooMuchCode => &["pause a contract that is not needed: quorate contract pause NAME"],
+        Why::TooManyChecks => &["run the command again"],
         Why::MissingPart => {
-            "upload the module again, which also mends a waiting proposal: quorate contract deploy NAME"
+            &["upload the module again, which also mends a waiting proposal: quorate contract deploy NAME"]
         }
-        Why::WrongParts | Why::BadModule => "propose the module again: quorate contract deploy NAME",
-        _ => "see the contracts and their modules: quorate contract list",
-    })
+        Why::WrongParts | Why::BadModule => &["propose the module again: quorate contract deploy NAME"],
+        _ => &["see the contracts and their modules: quorate contract list"],
+    }
 }
 
 /// Says what `change` does. Hashes are whole, because approvers compare them with their own builds.

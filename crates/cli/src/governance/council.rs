@@ -1,12 +1,12 @@
 //! The steps that all operator commands share: checking that the ledger allows a change, proposing
 //! the change, and finding out who else must approve it.
 
-use super::progress::{Approval, More};
+use super::progress::{ACCESS_CHANGE, AccessChanged, Approval, More};
 use super::proposal::{Matter, Proposal};
-use super::roles::outlook::Outlook;
+use super::roles::outlook::{Outlook, listed};
 use super::roles::{Step, steps};
 use super::voters::Voters;
-use super::{Stage, as_operator, outdated, settle, submit_call, verb, wait, what_next, words};
+use super::{Stage, as_operator, current, outdated, settle, submit_call, verb, wait, what_next, words};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
@@ -22,72 +22,20 @@ pub(crate) struct Council {
     pub(crate) operators: Vec<OperatorKey>,
 }
 
-/// The first version of the rules that allows changes to clients and operators.
-fn first_rules() -> u32 {
-    (rules::FIRST..)
-        .find(|version| rules::rules(*version).is_none_or(|rules| rules.access.is_some()))
-        .unwrap_or(0)
-}
+/// The oldest rules under which the commands offer every change.
+const OFFERED: u32 = 7;
+/// The oldest rules that can execute a change of clients or addresses.
+pub(crate) const POSSIBLE: u32 = 3;
 
-/// Fails if the rules version `active` is too old for changes to clients and operators. Under such
-/// rules, the ledger would execute the transaction but change nothing.
-pub(crate) fn need_rules(active: u32) -> Result {
-    let first = first_rules();
-    if active >= first {
+/// Fails if the version `active` of the rules is older than `needed`.
+pub(crate) fn need_rules(active: u32, needed: u32) -> Result {
+    if active >= needed {
         return Ok(());
     }
     Err(Failure::new(ErrorCode::ChangeRefused)
-        .what("the clients, operators and settings of this ledger cannot change yet")
-        .why(format!(
-            "the ledger follows version {active} of its rules, and only version {first} and later ones \
-             allow such changes"
-        ))
-        .fix("reach the newest rules first: quorate rules raise --key OPERATOR.pem"))
-}
-
-/// Like [`need_rules`], for applications, roles and budgets.
-fn need_role_rules(active: u32) -> Result {
-    need_rules_for("the applications, roles and budgets", has_roles, active)
-}
-
-fn need_contract_rules(active: u32) -> Result {
-    need_rules_for(
-        "the contracts",
-        |version| rules::rules(version).is_none_or(|rules| rules.contracts.is_some()),
-        active,
-    )
-}
-
-fn need_pruning_rules(active: u32) -> Result {
-    let prunes = |version| {
-        rules::rules(version)
-            .is_none_or(|rules| rules.contracts.is_some_and(|rules| rules.parts_per_pruning.is_some()))
-    };
-    need_rules_for("the uploads", prunes, active)
-}
-
-fn need_upgrade_rules(active: u32) -> Result {
-    need_rules_for("the versions of the applications", has_upgrades, active)
-}
-
-/// Whether operators can upgrade an application under this version of the rules.
-pub(crate) fn has_upgrades(version: u32) -> bool {
-    let upgrade = LedgerChange::UpgradeApplication(String::new());
-    rules::rules(version).is_none_or(|rules| upgrade.is_known_to(rules.last_change_kind))
-}
-
-/// Fails unless the version `active` `allows` changes of `what`.
-fn need_rules_for(what: &str, allows: fn(u32) -> bool, active: u32) -> Result {
-    if allows(active) {
-        return Ok(());
-    }
-    let first = (active..).find(|version| allows(*version)).unwrap_or(0);
-    Err(Failure::new(ErrorCode::ChangeRefused)
-        .what(format!("{what} of this ledger cannot change yet"))
-        .why(format!(
-            "the ledger follows version {active} of its rules, and such changes need version {first}"
-        ))
-        .fix("reach the newest rules first: quorate rules raise --key OPERATOR.pem"))
+        .what("the rules of this ledger are too old for this change")
+        .why(format!("the ledger follows version {active} of its rules"))
+        .fix("raise the rules first: quorate rules raise --key OPERATOR.pem"))
 }
 
 /// Whether this version of the rules has applications, roles and budgets.
@@ -98,34 +46,20 @@ pub(crate) fn has_roles(version: u32) -> bool {
 impl Council {
     /// Connects with an operator's key, and checks that this operator can propose changes.
     pub(crate) async fn meet(context: &Context) -> Result<Self> {
-        Self::meet_if(context, need_rules).await
+        Self::meet_under(context, OFFERED).await
     }
 
-    /// Like [`Council::meet`], for changes of applications, roles and budgets.
-    pub(crate) async fn meet_on_roles(context: &Context) -> Result<Self> {
-        Self::meet_if(context, need_role_rules).await
+    /// Like [`Council::meet`], for a change that cannot wait for a raise. A raise needs every member, and a thief
+    /// does not wait for one.
+    pub(crate) async fn meet_urgently(context: &Context) -> Result<Self> {
+        Self::meet_under(context, POSSIBLE).await
     }
 
-    /// Like [`Council::meet`], for changes of contracts.
-    pub(crate) async fn meet_on_contracts(context: &Context) -> Result<Self> {
-        Self::meet_if(context, need_contract_rules).await
-    }
-
-    /// Like [`Council::meet`], for the removal of uploads.
-    pub(crate) async fn meet_on_uploads(context: &Context) -> Result<Self> {
-        Self::meet_if(context, need_pruning_rules).await
-    }
-
-    /// Like [`Council::meet`], for the upgrade of an application.
-    pub(crate) async fn meet_on_upgrades(context: &Context) -> Result<Self> {
-        Self::meet_if(context, need_upgrade_rules).await
-    }
-
-    async fn meet_if(context: &Context, check_rules: fn(u32) -> Result) -> Result<Self> {
+    async fn meet_under(context: &Context, rules: u32) -> Result<Self> {
         let context = as_operator(context);
         let client = context.client(None).await?;
         let council = Self::of(&context, client.clone(), client.access().recent().await?).await?;
-        check_rules(council.settings.rules)?;
+        need_rules(council.settings.rules, rules)?;
         check_operator(&council.operators, &context.own_key()?.public_key())?;
         Ok(council)
     }
@@ -157,10 +91,18 @@ impl Council {
     /// Proposes `changes` of applications, roles or budgets, unless the ledger would refuse them. Warns
     /// if they do less than they seem to.
     pub(crate) async fn decide_on_roles(&self, changes: Vec<LedgerChange>) -> Result {
-        let (steps, names) = (steps(&changes), self.names_in(&changes).await?);
-        let findings = Outlook::read(&self.client, &self.settings, &steps).await?.findings(&steps, &names);
+        let (warnings, kept) = self.examine(&changes).await?;
+        let words = self.words(&changes).await? + &kept;
+        self.decide_as(changes, &words, Some(More::Roles { warnings })).await
+    }
+
+    /// Fails if the ledger would refuse `changes`. Otherwise prints the warnings about them, and returns these. Also
+    /// returns an ending for their description, which says what the role `default` gives although they take it.
+    pub(crate) async fn examine(&self, changes: &[LedgerChange]) -> Result<(Vec<String>, String)> {
+        let (steps, names) = (steps(changes), self.names_in(changes).await?);
+        let outlook = Outlook::read(&self.client, &self.settings, &steps).await?;
         let mut warnings = Vec::new();
-        for (step, finding) in steps.iter().zip(findings) {
+        for (step, finding) in steps.iter().zip(outlook.findings(&steps, &names)) {
             if let Some(obstacle) = finding.obstacle {
                 return Err(Failure::new(ErrorCode::ChangeRefused).why(obstacle).fix(match step {
                     Step::AddApplication(_) | Step::UpgradeApplication(_) | Step::Allow(..) => {
@@ -174,12 +116,44 @@ impl Council {
             warnings.extend(new);
         }
         warnings.iter().for_each(|warning| self.context.output.note(format!("warning: {warning}")));
-        self.decide_with(changes, Some(More::Roles { warnings })).await
+        let kept = outlook.kept_by_default(&steps);
+        let ending = (!kept.is_empty())
+            .then(|| format!(", but the role default still lets every key {}", listed(&kept)));
+        Ok((warnings, ending.unwrap_or_default()))
+    }
+
+    async fn words(&self, changes: &[LedgerChange]) -> Result<String> {
+        Ok(words::changes(changes, &self.names_in(changes).await?, &self.operators))
     }
 
     /// Proposes `changes`, and prints the outcome. `more` holds extra fields for the JSON output.
     pub(crate) async fn decide_with(&self, changes: Vec<LedgerChange>, more: Option<More>) -> Result {
-        let words = words::changes(&changes, &self.names_in(&changes).await?, &self.operators);
+        let words = self.words(&changes).await?;
+        self.decide_as(changes, &words, more).await
+    }
+
+    /// Proposes `changes` of operators. Afterwards, a change needs `approvals`, or else what the client's rule gives.
+    pub(crate) async fn decide_on_operators(
+        &self,
+        changes: Vec<AccessChange>,
+        approvals: Option<u16>,
+        more: Option<More>,
+    ) -> Result {
+        let changes =
+            changes.into_iter().chain(approvals.map(AccessChange::SetApprovals)).map(Into::into).collect();
+        let changes = current(&self.context, &self.client).await?.with_approvals(changes).await?;
+        self.decide_with(changes, more).await
+    }
+
+    /// Prints that the ledger is as `words` say, so that nothing is left to propose.
+    pub(crate) fn report_done(&self, words: &str, more: More) {
+        let height = self.settings.height;
+        let progress = Stage::From(height + 1).progress(words, height, self.settings.approvals);
+        let document = ACCESS_CHANGE.of(&AccessChanged { proposal: None, progress, more: Some(more) });
+        self.context.output.data(&document, || words.to_owned());
+    }
+
+    async fn decide_as(&self, changes: Vec<LedgerChange>, words: &str, more: Option<More>) -> Result {
         let waiting = self.waiting().await?;
         for (id, same) in waiting.into_iter().filter(|(_, waiting)| *waiting == changes) {
             if !outdated::is_refused(&self.client, self.settings.height, id, &Matter::Access(same)).await? {
@@ -188,7 +162,7 @@ impl Council {
         }
         let leaves = self.settings.approvals <= 1 && self.removes_own_key(&changes);
         let done = self.propose(changes).await?;
-        self.conclude(&[done.verified.id], &done, (&words, more), leaves).await
+        self.conclude(&[done.verified.id], &done, (words, more), leaves).await
     }
 
     /// Returns the proposals that still need approvals. Leaves out those that wait although they have
@@ -199,7 +173,7 @@ impl Council {
             return Ok(Vec::new());
         }
         let voters = Voters::new(self.settings.approvals, self.operators.clone(), KeyNames::default());
-        let found = self.access().change_proposals().await?.into_iter().map(Proposal::from);
+        let found = self.access().proposals().await?.into_iter().map(Proposal::from);
         let waiting = found.filter(|found| !voters.is_stuck(found) && !found.has_expired(&self.client));
         let changes = |found: Proposal| match found.matter {
             Matter::Access(changes) => Some((found.id, changes)),
@@ -209,7 +183,7 @@ impl Council {
     }
 
     pub(crate) async fn propose(&self, changes: Vec<LedgerChange>) -> Result<ProvenOutcome> {
-        submit_call(&self.context, self.client.access().propose_changes(changes)).await
+        submit_call(&self.context, self.client.access().propose(changes)).await
     }
 
     fn removes_own_key(&self, changes: &[LedgerChange]) -> bool {
@@ -323,16 +297,6 @@ fn check_operator(operators: &[OperatorKey], own: &PublicKey) -> Result {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn older_rules_are_refused_before_a_transaction() {
-        assert_eq!(first_rules(), 3);
-        let refused = need_rules(2).unwrap_err();
-        assert!(refused.sentence().contains("follows version 2 of its rules"), "{}", refused.sentence());
-        assert!(need_rules(3).is_ok() && need_rules(4).is_ok());
-        assert!(need_role_rules(3).unwrap_err().sentence().ends_with("such changes need version 4"));
-        assert!(need_role_rules(4).is_ok());
-    }
 
     #[test]
     fn a_ledger_without_operators_says_what_that_means() {

@@ -295,6 +295,7 @@ impl Facts<'_> {
     }
 
     /// Describes `change` below its first line.
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn one(&self, change: &AccessChange) -> Detail {
         match change {
             AccessChange::AddClient(new) => self.new_key("add-client", new),
@@ -343,6 +344,7 @@ impl Facts<'_> {
                 self.address(member, peer.as_ref(), api.as_ref())
             }
             AccessChange::EndLease(name) => self.lease(name),
+            _ => unreachable!("every kind of change that this program decodes is described here"),
         }
     }
 

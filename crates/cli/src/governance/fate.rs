@@ -134,10 +134,7 @@ pub(crate) async fn of_id(
     let done = match look_up(context, client, id, Duration::ZERO).await? {
         Outcome::Committed(done) => done,
         Outcome::Failed(done) => {
-            let reason = done.refusal().map(|refusal| format!(": {refusal}"));
-            let reason = reason.or(done.contract_refusal().map(|refusal| format!(": {refusal}")));
-            let reason =
-                reason.or(done.role_refusal().map(|refusal| format!(": {refusal}"))).unwrap_or_default();
+            let reason = done.refusal().map(|refusal| format!(": {refusal}")).unwrap_or_default();
             return Err(
                 missing.why(format!("this transaction failed in block {}{reason}", done.verified.height))
             );

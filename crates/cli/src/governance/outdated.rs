@@ -2,10 +2,9 @@
 
 use super::proposal::{Matter, Proposal, prove};
 use super::voters::Voters;
-use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::names::word;
-use quorate_client::governance::Seating;
+use quorate_client::governance::{ChangeError, Seating};
 use quorate_client::{Client, Membership, Outcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::decisions::{Subject, height_in, outdates, proposed_key};
@@ -18,7 +17,7 @@ const AT_ONCE: usize = 64;
 pub(crate) enum Outdated {
     /// The ledger will refuse the last approval, for this reason.
     Refused(String),
-    /// The proposal was made under rules that record no decisions. It would have these effects.
+    /// The ledger would carry the proposal out with these effects, so the commands do not approve it.
     Undoes(Vec<String>),
 }
 
@@ -52,40 +51,42 @@ pub(crate) async fn find(
             }
         }
     }
-    let (Matter::Members(change), None) = (matter, proposed) else { return Ok(None) };
+    let Matter::Members(change) = matter else { return Ok(None) };
     let known = client.access().since(height).membership().await?;
+    if proposed.is_some() {
+        return match client.access().check_faults(&known, id, change).await {
+            Err(outgrown @ ChangeError::Outgrown { .. }) => {
+                Ok(Some(Outdated::Undoes(vec![outgrown.to_string()])))
+            }
+            checked => Ok(checked.map(|()| None)?),
+        };
+    }
+    // The proposal was made under rules that record no decisions.
     let mut undone = moves_undone(client, known.newest(), change);
     undone.extend(epochs_undone(client, &known, id, change).await?);
     Ok((!undone.is_empty()).then_some(Outdated::Undoes(undone)))
 }
 
-/// Whether the ledger will never carry `id` out, so that the same change may be proposed again.
+/// Whether `id` is out of date, so that the same change may be proposed again.
 pub(crate) async fn is_refused(
     client: &Client,
     height: u64,
     id: TransactionId,
     matter: &Matter,
 ) -> Result<bool> {
-    Ok(matches!(find(client, height, id, matter).await?, Some(Outdated::Refused(_))))
+    Ok(find(client, height, id, matter).await?.is_some())
 }
 
 /// Fails if an approval of `proposal` would be in vain, or would help to undo a later decision.
-pub(crate) async fn check(
-    context: &Context,
-    (client, height): (&Client, u64),
-    proposal: &Proposal,
-    voters: &Voters,
-) -> Result {
+pub(crate) async fn check(client: &Client, height: u64, proposal: &Proposal, voters: &Voters) -> Result {
     let failure = Failure::new(ErrorCode::ChangeRefused)
         .what("the proposal is out of date")
         .fix("if the change is still wanted, propose it again")
         .fix(voters.way_out(proposal));
     match find(client, height, proposal.id, &proposal.matter).await? {
         Some(Outdated::Refused(why)) => Err(failure.why(why)),
-        Some(Outdated::Undoes(all)) if !context.global.allows_outdated => {
-            Err(failure.why(all.join("; ")).fix("to approve it with these effects, add: --allow-outdated"))
-        }
-        _ => Ok(()),
+        Some(Outdated::Undoes(all)) => Err(failure.why(all.join("; "))),
+        None => Ok(()),
     }
 }
 
@@ -95,7 +96,7 @@ fn in_words(subject: &Subject<'_>) -> String {
         Subject::Peer(member) => format!("the peer address of {}", word(member)),
         Subject::Api(member) => format!("the client API of {}", word(member)),
         Subject::Faults => "the number of tolerated faults".to_owned(),
-        Subject::Approvals => "the number of approvals".to_owned(),
+        Subject::Approvals => "the operators or the number of approvals".to_owned(),
         Subject::Registry => "who may read and write".to_owned(),
         Subject::ViewTimeouts => "the view timeouts".to_owned(),
         Subject::Budget(role) => format!("the budget of the role {}", word(role)),
@@ -150,6 +151,11 @@ async fn epochs_undone(
     let mut undone = Vec::new();
     if change.faults != now.faults && sets.iter().any(|set| set.faults == change.faults) {
         undone.push(format!("it sets f from {} back to {}", now.faults, change.faults));
+    }
+    let possible = Seating::new(client, now).faults_with_newcomer();
+    let has_grown = proposed.is_some() && sets.last().is_some_and(|then| then.seats.len() < now.seats.len());
+    if has_grown && change.remove.is_none() && change.faults < possible {
+        undone.push(ChangeError::Outgrown { faults: change.faults, possible }.to_string());
     }
     if let (Some(name), Some(then), Some(_)) = (&change.remove, sets.last(), proposed) {
         let key_in =

@@ -22,20 +22,3 @@ impl Risks {
         context
     }
 }
-
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct Overrides {
-    #[command(flatten)]
-    risks: Risks,
-    /// Approve a change of members even if it undoes a later decision. From version 7 of the rules on,
-    /// the ledger refuses that
-    #[arg(long)]
-    allow_outdated: bool,
-}
-
-impl Overrides {
-    pub(crate) fn onto(self, mut context: Context) -> Context {
-        context.global.allows_outdated = self.allow_outdated;
-        self.risks.onto(context)
-    }
-}

@@ -96,6 +96,9 @@ pub(crate) struct AddedClients {
     /// All proposals, if the clients do not fit into one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) proposals: Vec<Hash>,
+    /// Why the new clients can do less than it seems.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
 }
 
 #[derive(Clone, Serialize, ToSchema)]

@@ -124,7 +124,7 @@ impl From<ChangeProposal> for Proposal {
 
 /// Returns the proposals of every kind that wait for approvals, the oldest first.
 pub(crate) async fn pending(context: &Context, client: &Client, access: Access<'_>) -> Result<Vec<Proposal>> {
-    let (of_access, known) = tokio::try_join!(access.change_proposals(), access.membership())?;
+    let (of_access, known) = tokio::try_join!(access.proposals(), access.membership())?;
     let of_members = known.proposals.into_iter().map(|(id, pending)| Proposal::of_members(id, pending));
     let mut all: Vec<Proposal> = of_access.into_iter().map(Proposal::from).chain(of_members).collect();
     let raises = if_any(context, client).await?;

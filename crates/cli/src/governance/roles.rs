@@ -11,7 +11,7 @@ pub(crate) use crate::denial::arguments;
 use crate::names::word;
 use quorate_types::contracts::ContractChange;
 use quorate_types::roles::{Budget, Grant, KeyRange, LedgerChange, Permission, Verb};
-use quorate_types::{AccessChange, PublicKey};
+use quorate_types::{AccessChange, PublicKey, coord};
 
 /// Grants that people see as one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,6 +107,7 @@ pub(crate) fn steps(all: &[LedgerChange]) -> Vec<Step<'_>> {
             _ => None,
         });
         let rights = Right::all_of(&grants.collect::<Vec<_>>()).into_iter();
+        #[deny(clippy::wildcard_enum_match_arm)]
         match &run[0] {
             LedgerChange::Access(change) => steps.push(Step::Access(change)),
             LedgerChange::AddApplication(name) => steps.push(Step::AddApplication(name)),
@@ -121,6 +122,12 @@ pub(crate) fn steps(all: &[LedgerChange]) -> Vec<Step<'_>> {
         }
     }
     steps
+}
+
+/// The changes that give a ledger the newest version of the built-in application `name`.
+pub(crate) fn addition_of(name: &str) -> Vec<LedgerChange> {
+    let upgrade = (name == coord::APP).then(|| LedgerChange::UpgradeApplication(name.to_owned()));
+    [LedgerChange::AddApplication(name.to_owned())].into_iter().chain(upgrade).collect()
 }
 
 /// Says what a role's new `budget` means.

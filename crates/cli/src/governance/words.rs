@@ -9,6 +9,7 @@ use quorate_client::{ClientKey, KeyRights, OperatorKey};
 use quorate_crypto::public_key_to_text;
 use quorate_types::roles::LedgerChange;
 use quorate_types::{AccessChange, KeyRecord, LedgerTime, NamedKey, PublicKey, RegistryMode};
+use std::collections::BTreeSet;
 
 /// The text output counts a run of more than this many new clients, and does not name them.
 /// `proposal show` names them all.
@@ -63,18 +64,17 @@ pub(crate) fn meaning(mode: RegistryMode) -> &'static str {
 }
 
 /// Describes what `change` does once it takes effect.
+#[deny(clippy::wildcard_enum_match_arm)]
 fn change(change: &AccessChange, names: &KeyNames) -> String {
     match change {
-        AccessChange::AddClient(client) => format!("client {} may write", named(client)),
+        AccessChange::AddClient(client) => format!("client {} is registered", named(client)),
         AccessChange::RemoveClient(client) => format!("client {} is removed for ever", known(client, names)),
         AccessChange::FreezeClient(client) => format!("client {} is frozen", known(client, names)),
         AccessChange::UnfreezeClient(client) => format!("client {} is unfrozen", known(client, names)),
-        AccessChange::AddOperator { operator, spare_of: None } => {
-            format!("operator {} joins", named(operator))
-        }
-        AccessChange::AddOperator { operator, spare_of: Some(other) } => {
-            format!("operator {} gets the spare key {}", known(other, names), named(operator))
-        }
+        AccessChange::AddOperator { operator, spare_of } => match spare_of {
+            None => format!("operator {} joins", named(operator)),
+            Some(other) => format!("operator {} gets the spare key {}", known(other, names), named(operator)),
+        },
         AccessChange::RemoveOperator(operator) => format!("operator {} leaves", known(operator, names)),
         AccessChange::SetApprovals(1) => "one operator must approve each change".to_owned(),
         AccessChange::SetApprovals(number) => format!("{number} operators must approve each change"),
@@ -93,6 +93,7 @@ fn change(change: &AccessChange, names: &KeyNames) -> String {
             )
         }
         AccessChange::EndLease(name) => format!("the lease {} ends", shown(name)),
+        _ => unreachable!("every kind of change that this program decodes is described here"),
     }
 }
 
@@ -118,10 +119,7 @@ pub(crate) fn one_of(
     let text = match one {
         Step::Access(one) => change(one, names),
         Step::AddApplication(name) => format!("the ledger gains the application {}", word(name)),
-        Step::UpgradeApplication(name) => format!(
-            "the application {} is upgraded for good, and proxies of version 0.2.0 will stop",
-            word(name)
-        ),
+        Step::UpgradeApplication(name) => format!("the application {} is upgraded for good", word(name)),
         Step::Contract(change) => super::contracts::words(change),
         Step::Allow(role, right) => format!("role {} may {}", word(role), right.text()),
         Step::Revoke(role, right) => format!("role {} loses its grant to {}", word(role), right.text()),
@@ -140,26 +138,43 @@ pub(crate) fn one_of(
     }
 }
 
-/// Splits `all` into runs of new clients, and single other changes.
+/// Splits `all` into runs of new clients, runs of gifts of one role, and single other changes.
 fn runs<'s, 'c>(all: &'s [Step<'c>]) -> impl Iterator<Item = &'s [Step<'c>]> {
-    all.chunk_by(|one, next| {
-        [one, next].iter().all(|step| matches!(step, Step::Access(AccessChange::AddClient(_))))
+    all.chunk_by(|one, next| match (one, next) {
+        (Step::Access(AccessChange::AddClient(_)), Step::Access(AccessChange::AddClient(_))) => true,
+        (Step::Give(role, _), Step::Give(next, _)) => role == next,
+        _ => false,
     })
 }
 
 /// Whether [`changes`] leaves out the names of some new clients.
 pub(crate) fn is_abbreviated(all: &[LedgerChange]) -> bool {
-    runs(&steps(all)).any(|run| run.len() > MAX_TOLD)
+    runs(&steps(all)).any(|run| matches!(run[0], Step::Access(_)) && run.len() > MAX_TOLD)
 }
 
 /// Describes every change of one proposal. Only a long run of new clients is abbreviated.
 pub(crate) fn changes(all: &[LedgerChange], names: &KeyNames, operators: &[OperatorKey]) -> String {
     let steps = steps(all);
-    let told = runs(&steps).flat_map(|run| match run.len() > MAX_TOLD {
-        true => vec![format!("{} clients may write", run.len())],
-        false => run.iter().map(|one| one_of(one, all, names, operators)).collect(),
+    let new = BTreeSet::from_iter(of_access(all).filter_map(|change| match change {
+        AccessChange::AddClient(client) => Some(client.key),
+        _ => None,
+    }));
+    let gives_to_all_new = |run: &[Step<'_>]| {
+        let keys =
+            run.iter().filter_map(|step| if let Step::Give(_, key) = step { Some(*key) } else { None });
+        keys.collect::<BTreeSet<_>>() == new
+    };
+    let told = runs(&steps).flat_map(|run| match &run[0] {
+        Step::Access(_) if run.len() > MAX_TOLD => vec![format!("{} clients are registered", run.len())],
+        Step::Give(role, _) if gives_to_all_new(run) => vec![given_to_new(new.len(), role)],
+        _ => run.iter().map(|one| one_of(one, all, names, operators)).collect(),
     });
     told.collect::<Vec<_>>().join("; ")
+}
+
+/// Says that all `count` new clients of a proposal get `role`.
+pub(crate) fn given_to_new(count: usize, role: &str) -> String {
+    format!("{} new client gets the role {}", if count == 1 { "the" } else { "each" }, word(role))
 }
 
 /// The state of a client's key, both as a single word and as a short phrase.

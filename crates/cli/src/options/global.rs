@@ -101,9 +101,6 @@ pub(crate) struct Global {
     /// Whether the user gave `--accept-loss` for a change of members.
     #[arg(skip)]
     pub(crate) accepts_loss: bool,
-    /// Whether the user gave `--allow-outdated`.
-    #[arg(skip)]
-    pub(crate) allows_outdated: bool,
     /// Certificate and private key of this client (PEM), for gateways that require a client
     /// certificate
     #[arg(long, global = true, env = "QUORATE_TLS_IDENTITY", value_name = "FILE")]

@@ -203,7 +203,7 @@ fn members(end: &State, last: &State, new: &Genesis) -> Vec<String> {
         }
     }
     if let ([primary, _], [first, standby]) = (&decided.seats[..], &new.members[..])
-        && new.standby()
+        && new.standby
         && all.iter().any(|set| set.seats.first().is_some_and(|seat| seat.member.name != standby.name))
         && standby.name == primary.member.name
     {
@@ -222,7 +222,7 @@ fn members(end: &State, last: &State, new: &Genesis) -> Vec<String> {
 /// Describes transactions that cannot be executed on `state`, so that their effect is not known.
 fn stranded(transactions: &[(Seq, Transaction)], state: &State) -> Vec<String> {
     let of_access =
-        state.change_proposals().map(|(id, pending)| (id, in_words(&pending.changes, state).join("; ")));
+        state.access_proposals().map(|(id, pending)| (id, in_words(&pending.changes, state).join("; ")));
     let of_members = state.proposals().map(|(id, pending)| (id, seats::in_words(&pending.change)));
     let mut proposals: BTreeMap<TransactionId, String> = of_access.chain(of_members).collect();
     let describe = |(height, transaction): &(Seq, Transaction)| {

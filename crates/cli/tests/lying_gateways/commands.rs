@@ -22,7 +22,7 @@ use tokio::runtime::Runtime;
 const OTHERS: &str = "app get, app keys, app list, backup, block, client list, client show, completions, \
     console, contract build, contract new, contract query, contract test, contract watch, debug, \
     dev, etcd, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
-    node check, node downgrade, node give-up, node init, node run, node set-aside, node status, node supply, \
+    node check, node give-up, node init, node run, node set-aside, node status, node supply, \
     password, proxy, reader new, receipt, \
     reopen, role list, role show, rules show, schema, setup, sql, status, testnet, tls, topic history, topic list, \
     topic read, topic watch, tx show, verify, version, why";
@@ -303,7 +303,7 @@ fn clients(net: &Net<'_>) {
     let more: String =
         (0..8).map(|number| format!("till{number},{}\n", net.new_key(&format!("till{number}")))).collect();
     std::fs::write(net.path("clients.csv"), format!("bank,{bank}\n{more}")).unwrap();
-    assert_eq!(net.agree("client add --file clients.csv"), "9 clients may write");
+    assert_eq!(net.agree("client add --file clients.csv"), "9 clients are registered");
     assert_eq!(net.json("client list")["clients"], net.truth("client list")["clients"]);
 
     assert!(!net.through(&net.lone_liar, &format!("client freeze shop {FIRST}")).status.success());
@@ -341,8 +341,8 @@ fn roles(net: &Net<'_>) {
     let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
     assert!(refused.contains("already has the application kv"), "{refused}");
     net.tested.borrow_mut().push(line);
-    net.agree("app add coord");
-    assert!(net.agree("app upgrade coord").starts_with("the application coord is upgraded for good"));
+    assert!(net.agree("app add coord").ends_with("the application coord is upgraded for good"));
+    assert_eq!(net.json(&format!("app upgrade coord {FIRST}"))["change"], "coord is upgraded already");
 }
 
 fn contracts(net: &Net<'_>) {
@@ -369,12 +369,17 @@ fn operators(net: &Net<'_>) {
     assert!(stdout("list", net.through(&net.lone_liar, "operator list")).contains(&told));
     assert!(net.said(&format!("operator approve {} {SECOND}", text(&id))).contains("operator ann"));
     let added = net.agree(&format!("operator add token {spare} --spare-of ann"));
-    assert_eq!(added, format!("operator ann ({ann}) gets the spare key token ({spare})"));
+    assert_eq!(
+        added,
+        format!(
+            "operator ann ({ann}) gets the spare key token ({spare}); 2 operators must approve each change"
+        )
+    );
 
     // The liar hides the spare key.
     let removed = net.agree("operator remove ann");
     assert!(
-        removed.contains(&ann) && removed.ends_with(&format!("with the key token ({spare})")),
+        removed.contains(&ann) && removed.contains(&format!("with the key token ({spare}); ")),
         "{removed}"
     );
     assert!(net.said("operator list -q").contains(&format!("{spare}  spare key of ann")));

@@ -4,7 +4,8 @@
 use super::{Lie, changed};
 use prost::Message;
 use quorate_api::v1;
-use quorate_types::{AccessChange, MemberSet, NamedKey, Pending, PendingAccess, PublicKey};
+use quorate_types::roles::PendingChanges;
+use quorate_types::{AccessChange, MemberSet, NamedKey, Pending, PublicKey};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -81,9 +82,9 @@ fn access(found: &mut v1::Access, plot: &Plot) {
     found.proposals.retain(|_| !plot.hides_proposals);
     for proposal in &mut found.proposals {
         let client = NamedKey { name: INVENTED.to_owned(), key: PublicKey([9; 32]) };
-        let pending = PendingAccess::without_changes(&proposal.pending).unwrap();
+        let pending = PendingChanges::without_changes(&proposal.pending).unwrap();
         proposal.pending =
-            PendingAccess { changes: vec![AccessChange::AddClient(client)], ..pending }.to_bytes();
+            PendingChanges { changes: vec![AccessChange::AddClient(client).into()], ..pending }.to_bytes();
     }
 }
 

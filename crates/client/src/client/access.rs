@@ -16,7 +16,7 @@ use crate::gateways::Api;
 use crate::signing::QueuedKey;
 use crate::submit::Outcome;
 use futures_util::future::join_all;
-pub use lists::{AccessProposal, AccessSettings, ChangeProposal, ClientKey, OperatorKey};
+pub use lists::{AccessSettings, ChangeProposal, ClientKey, OperatorKey};
 pub use members::{Evidence, Membership};
 pub use proven::Newest;
 use quorate_api::v1;
@@ -24,9 +24,7 @@ use quorate_crypto::{Ed25519Signer, Signer};
 use quorate_custody::SigningKey;
 use quorate_proof::{KeyProof, KeyRights};
 use quorate_types::roles::{LedgerChange, PendingChanges};
-use quorate_types::{
-    AccessChange, AccessRequest, Governance, PendingAccess, PublicKey, StateKey, TransactionId, access,
-};
+use quorate_types::{AccessRequest, Governance, PublicKey, StateKey, TransactionId, access};
 pub use roles::ClientRights;
 use std::time::Duration;
 
@@ -46,8 +44,7 @@ impl Client {
 /// A handle for reading and changing a ledger's clients, operators, roles and settings.
 ///
 /// An operator proposes changes with [`Access::propose`]. They take effect once enough operators
-/// have approved them. These calls work only if the ledger's rules are at version 3 or later. For
-/// changes of members and rules, see [`governance`].
+/// have approved them. For changes of members and rules, see [`governance`].
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -94,62 +91,38 @@ impl Access<'_> {
 
     /// Returns the proposal `id` if it is still awaiting approvals. The client reads a certified
     /// state whose block height is at least `height`. `None` means that the proposal has taken
-    /// effect, has expired, was withdrawn, or was never made. It is also the answer for a proposal
-    /// that changes applications, roles or budgets, which only [`Access::change_proposal`] returns.
+    /// effect, has expired, was withdrawn, or was never made.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Client::read_proven`].
+    /// Fails in the same cases as [`Client::read_proven`], and if this library is too old to read the proposal.
     pub async fn proposal(
         &self,
         id: TransactionId,
         height: u64,
-    ) -> Result<Option<PendingAccess>, ClientError> {
-        Ok(self.pending(id, height).await?.and_then(|leaf| PendingAccess::from_bytes(&leaf).ok()))
-    }
-
-    /// Like [`Access::proposal`], for every kind of change.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Client::read_proven`].
-    pub async fn change_proposal(
-        &self,
-        id: TransactionId,
-        height: u64,
     ) -> Result<Option<PendingChanges>, ClientError> {
-        Ok(self.pending(id, height).await?.and_then(|leaf| PendingChanges::from_bytes(&leaf).ok()))
-    }
-
-    /// The leaf of the proposal `id`, unless the proposal has expired.
-    async fn pending(&self, id: TransactionId, height: u64) -> Result<Option<Vec<u8>>, ClientError> {
         let freshness = crate::Freshness { height, max_age: None };
         let read = self.client.read_proven(&[StateKey::AccessProposal(id)], freshness).await?;
-        let time = read.state.header.time;
-        let waits = |leaf: &&[u8]| PendingAccess::without_changes(leaf).is_ok_and(|head| time <= head.until);
-        Ok(read.leaf(0).filter(waits).map(<[u8]>::to_vec))
+        let pending =
+            read.leaf(0).map(PendingChanges::from_bytes).transpose().map_err(|_| survey::unreadable())?;
+        Ok(pending.filter(|pending| read.state.header.time <= pending.until))
     }
 
     /// Proposes `changes`, which the ledger applies atomically. The client must sign with an
     /// operator's key. The transaction id in the outcome is also the id of the proposal. Other
     /// operators need this id to approve the proposal.
     ///
+    /// Each change is a [`LedgerChange`], or converts into one, as an [`crate::AccessChange`] does. A change of
+    /// operators also sets the approvals: see [`Access::with_approvals`].
+    ///
     /// If the ledger refuses the changes, the outcome is [`Outcome::Failed`], and
     /// [`crate::ProvenOutcome::refusal`] says why.
     ///
     /// # Errors
     /// Fails in the same cases as [`Client::execute`].
-    pub async fn propose(&self, changes: Vec<AccessChange>) -> Result<Outcome, ClientError> {
-        self.submit(AccessRequest::Propose { changes }.to_payload()).await
-    }
-
-    /// Like [`Access::propose`], but can also change applications, roles and budgets. Those changes
-    /// need version 4 of the rules, and [`crate::ProvenOutcome::role_refusal`] says why the ledger
-    /// refuses one.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Client::execute`].
-    pub async fn propose_changes(&self, changes: Vec<LedgerChange>) -> Result<Outcome, ClientError> {
+    pub async fn propose(&self, changes: Vec<impl Into<LedgerChange>>) -> Result<Outcome, ClientError> {
+        let changes: Vec<LedgerChange> = changes.into_iter().map(Into::into).collect();
         changes.iter().try_for_each(check_change)?;
-        self.submit(LedgerChange::to_payload(&changes)).await
+        self.submit(LedgerChange::to_payload(&self.with_approvals(changes).await?)).await
     }
 
     /// Approves `proposal`. The client must sign with the key of an operator other than the

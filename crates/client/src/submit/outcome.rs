@@ -1,11 +1,10 @@
 //! The outcome of a transaction (C3).
 
 use quorate_proof::{Expiry, Receipt, VerifiedReceipt};
-use quorate_types::contracts::{BUSY_OUTPUT, ContractRefusal};
-use quorate_types::roles::RoleRefusal;
+use quorate_types::contracts::BUSY_OUTPUT;
 use quorate_types::{
-    ErrorCode, FailReason, LedgerTime, OperationOutput, Refusal, TransactionId, TransactionResult,
-    governance, operation,
+    ErrorCode, FailReason, LedgerTime, OperationOutput, Refusal, Transaction, TransactionId,
+    TransactionResult, governance, operation,
 };
 
 /// The outcome of an executed transaction, and the receipt that proves it.
@@ -15,9 +14,23 @@ pub struct ProvenOutcome {
     pub receipt: Receipt,
     /// The contents of the receipt, checked against the genesis.
     pub verified: VerifiedReceipt,
+    /// The transaction, if gateways have kept it out of the ledger because its sender lacks a right (A20). The
+    /// client has then used up its number with an empty transaction. `receipt` belongs to that one, and so proves
+    /// only that this one never executes. `verified` has this one's id, and the failure on which gateways agree.
+    pub withheld: Option<Box<Transaction>>,
 }
 
 impl ProvenOutcome {
+    /// The outcome that `receipt` shows. `verified` must be the result of checking it.
+    pub fn new(receipt: Receipt, verified: VerifiedReceipt) -> Self {
+        Self { receipt, verified, withheld: None }
+    }
+
+    /// The transaction that has this outcome.
+    pub fn transaction(&self) -> &Transaction {
+        self.withheld.as_deref().unwrap_or(&self.receipt.transaction.transaction)
+    }
+
     /// The application's answer, in the application's own encoding.
     pub fn output(&self) -> &[u8] {
         match &self.verified.result {
@@ -28,7 +41,7 @@ impl ProvenOutcome {
 
     /// The outputs of the operations; `None` if the transaction was not for the application `kv`.
     pub fn outputs_of_kv(&self) -> Option<Vec<OperationOutput>> {
-        let of_kv = self.receipt.transaction.transaction.app == operation::APP;
+        let of_kv = self.transaction().app == operation::APP;
         of_kv.then(|| OperationOutput::list_from_bytes(self.output()).unwrap_or_default())
     }
 
@@ -37,35 +50,23 @@ impl ProvenOutcome {
         self.outputs_of_kv().unwrap_or_default()
     }
 
-    /// Why the ledger refused a change of clients, operators, members or settings. Returns `None`
-    /// if the transaction committed, failed for another reason, or requested no such change.
+    /// Why the ledger refused a change that operators or a client asked for. Returns `None` if the transaction
+    /// requested no such change, or failed for another reason.
+    ///
+    /// A *committed* approval can have a [`Refusal::Contract`]: it has found that the module is bad, and
+    /// ended the proposal.
     pub fn refusal(&self) -> Option<Refusal> {
-        Refusal::from_code(self.refusal_code()?)
-    }
-
-    /// Like [`ProvenOutcome::refusal`], for the reasons that only changes of applications, roles and
-    /// budgets have.
-    pub fn role_refusal(&self) -> Option<RoleRefusal> {
-        RoleRefusal::from_code(self.refusal_code()?)
-    }
-
-    /// Like [`ProvenOutcome::refusal`], for the reasons that only changes of contracts have. A *committed*
-    /// approval can have one too: it has found that the module is bad, and ended the proposal.
-    pub fn contract_refusal(&self) -> Option<ContractRefusal> {
-        let is_change = self.receipt.transaction.transaction.app == governance::APP;
+        let is_change = self.transaction().app == governance::APP;
         let [code] = self.output() else { return None };
-        ContractRefusal::from_code(*code).filter(|_| is_change)
+        Refusal::from_code(*code).filter(|refusal| match self.failure() {
+            Some((reason, _)) => is_change && reason == FailReason::Application,
+            None => is_change && matches!(refusal, Refusal::Contract(_)),
+        })
     }
 
     /// Whether this call of a contract has failed only because a reserve of fuel was in debt.
     pub fn is_busy(&self) -> bool {
         self.failure() == Some((FailReason::LimitExceeded, 0)) && self.output() == BUSY_OUTPUT
-    }
-
-    fn refusal_code(&self) -> Option<u8> {
-        let is_change = self.receipt.transaction.transaction.app == governance::APP;
-        let (FailReason::Application, _) = self.failure().filter(|_| is_change)? else { return None };
-        self.output().first().copied()
     }
 
     /// Why the transaction failed, and the zero-based index of the operation that failed; `None` if
@@ -85,11 +86,12 @@ impl ProvenOutcome {
 /// commit. To treat every outcome except `Committed` as an error, call [`Outcome::committed`].
 #[must_use = "the transaction may have failed; `.committed()?` turns a failure into an error"]
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Outcome {
     /// Every operation took effect.
     Committed(Box<ProvenOutcome>),
     /// No operation took effect. The transaction has still used up its sequence number in the
-    /// session.
+    /// session. If its sender lacks a right, it is usually [withheld](ProvenOutcome::withheld), and in no block.
     Failed(Box<ProvenOutcome>),
     /// Another transaction with the same sender, session and number was executed, so the submitted
     /// one can never be executed. The receipt is that of the other transaction.
@@ -113,7 +115,8 @@ pub enum Outcome {
     /// gateways, they may all be faulty.
     ///
     /// The code [`ErrorCode::Busy`] means that the sender has exhausted its budget. If gateways are
-    /// busy for another reason, the client keeps trying.
+    /// busy for another reason, the client keeps trying. A missing right gives this outcome only if the client
+    /// could not use up the transaction's number, for example because it has another key.
     Refused {
         /// The transaction.
         id: TransactionId,
@@ -149,7 +152,8 @@ impl Outcome {
     }
 
     /// Returns the proof of this outcome in the file format that `quorate receipt verify` reads.
-    /// Returns `None` if the outcome has neither a receipt nor a proof of expiry.
+    /// Returns `None` if the outcome has neither a receipt nor a proof of expiry, or if the transaction was
+    /// [withheld](ProvenOutcome::withheld).
     pub fn to_file(&self) -> Option<String> {
         self.to_file_from(0)
     }
@@ -158,6 +162,7 @@ impl Outcome {
     pub fn to_file_from(&self, from_epoch: u64) -> Option<String> {
         match self {
             Self::Expired(expiry) => Some(expiry.to_json_from(from_epoch)),
+            Self::Failed(proven) if proven.withheld.is_some() => None,
             _ => self.done().map(|proven| proven.receipt.to_json_from(from_epoch)),
         }
     }

@@ -20,7 +20,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let named =
         |(name, key): (&&str, &Ed25519Signer)| NamedKey { name: (*name).into(), key: key.public_key() };
     let named: Vec<_> = NAMES.iter().zip(&keys).map(named).collect();
-    let done = operator.access().propose_changes(consortium(&named[..3], &named[3])).await?.committed()?;
+    let done = operator.access().propose(consortium(&named[..3], &named[3])).await?.committed()?;
     operator.access().settle(done.verified.height.get()).await;
 
     let mut clients = Vec::new();

@@ -11,15 +11,13 @@ use crate::application::Execution;
 use crate::governance::{GovernanceCall, Refused, decisions, failed};
 use crate::namespace::BlockState;
 use crate::registry::{approvals, person};
-use draft::Draft;
+pub(super) use draft::Draft;
 use quorate_crypto::{Claim, Rule};
 use quorate_state::tree::Changes;
 use quorate_types::decisions::Subject;
 use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::rules::AccessRules;
-use quorate_types::{
-    FailReason, KeyRecord, PendingAccess, PublicKey, Refusal, Signature, StateKey, TransactionId, access,
-};
+use quorate_types::{FailReason, KeyRecord, PublicKey, Refusal, Signature, StateKey, TransactionId, access};
 use std::sync::Arc;
 
 impl GovernanceCall<'_> {
@@ -158,9 +156,9 @@ impl GovernanceCall<'_> {
         &self,
         proposal: &TransactionId,
         state: &BlockState<'_>,
-    ) -> Option<PendingAccess> {
+    ) -> Option<PendingChanges> {
         let leaf = state.get(&StateKey::AccessProposal(*proposal).to_bytes())?;
-        PendingAccess::without_changes(&leaf).ok().filter(|pending| self.time <= pending.until)
+        PendingChanges::without_changes(&leaf).ok().filter(|pending| self.time <= pending.until)
     }
 
     /// Adds the sender's approval to the access proposal with the id `proposal`. If the proposal

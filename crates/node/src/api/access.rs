@@ -12,7 +12,7 @@ use quorate_api::v1::get_access_request::List;
 use quorate_ledger::State;
 use quorate_pbft::Phase;
 use quorate_types::roles::{self, PendingChanges, RoleKey, RoleNames};
-use quorate_types::{KeyRecord, LedgerTime, PendingAccess, PublicKey, StateKey, limits, rules};
+use quorate_types::{KeyRecord, LedgerTime, PublicKey, StateKey, limits, rules};
 use serde_json::json;
 use std::collections::BTreeMap;
 use tonic::Status;
@@ -92,7 +92,7 @@ pub(crate) fn access(state: &State, asked: &v1::GetAccessRequest, now: LedgerTim
             Some(())
         }),
         Some(List::Proposals(page)) => each(state, &StateKey::ACCESS_PROPOSALS, page, |id, leaf| {
-            let until = PendingAccess::without_changes(leaf).ok()?.until;
+            let until = PendingChanges::without_changes(leaf).ok()?.until;
             (state.time() <= until && is_known(leaf, asked.rules))
                 .then(|| access.proposals.push(v1::Proposal { id: id.to_vec(), pending: leaf.to_vec() }))
         }),

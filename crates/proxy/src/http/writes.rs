@@ -164,7 +164,7 @@ pub(super) async fn sign(State(service): State<Service>, body: Text) -> Result<J
 /// `sign`, until the status is 200 or 409.
 #[utoipa::path(post, path = "/submit", request_body = Signed, responses(
     (status = 200, description = "The transaction has committed", body = Outcome),
-    (status = 409, description = "The transaction had no effect, and never will. `outcome` has the proof"),
+    (status = 409, description = "The transaction had no effect, and never will. `outcome` has the proof, unless the key lacks a right"),
     (status = 422, description = "The transaction is refused. With `may_still_commit`, do not sign it again"),
     (status = 503, description = "The outcome is not known yet: send the same bytes again"),
 ))]
@@ -211,6 +211,7 @@ async fn decide(client: &Client, signed: SignedTransaction) -> Result<Decided, C
 fn not_committed(outcome: &Decided, id: TransactionId, receipt: Option<String>) -> Problem {
     const FIND_OUT: &str =
         "it may have committed earlier: find that out from your data, before you sign again";
+    #[deny(clippy::wildcard_enum_match_arm)]
     let (status, proven) = match outcome {
         Committed(done) | Failed(done) => (StatusCode::CONFLICT, Some(Outcome::executed(done))),
         Expired(expiry) => (StatusCode::CONFLICT, Some(Outcome::expired(expiry))),
@@ -224,6 +225,7 @@ fn not_committed(outcome: &Decided, id: TransactionId, receipt: Option<String>) 
         }
         Rejected { .. } | Refused { .. } => (StatusCode::UNPROCESSABLE_ENTITY, None),
         Unknown { .. } => (StatusCode::SERVICE_UNAVAILABLE, None),
+        _ => unreachable!("every outcome that the client reports has its status here"),
     };
     let code = outcome.code().unwrap_or(ErrorCode::Internal);
     let problem = Problem::new(status, code, format!("the transaction {outcome}"));

@@ -78,10 +78,7 @@ fn refusal(code: Code) -> &'static str {
 pub enum StartError {
     /// Operators have not added `coord` to the ledger.
     #[error("the ledger does not run the application coord, in which the proxy keeps its data")]
-    NoCoord {
-        /// Whether the ledger's rules are too old to add it.
-        needs_raise: bool,
-    },
+    NoCoord,
     /// The key may not write everywhere in this scope.
     #[error("the proxy's key may not write all keys of its scope '{0}', so it could not grant leases")]
     MayNotWrite(KeyRange),

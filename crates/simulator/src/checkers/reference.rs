@@ -287,7 +287,10 @@ impl Reference {
         }
         match result {
             TransactionResult::Failed { reason: FailReason::Application, output, .. }
-                if output.len() == 1 && Refusal::from_code(output[0]).is_some() =>
+                if output.len() == 1
+                    && Refusal::from_code(output[0]).is_some_and(|refusal| {
+                        !matches!(refusal, Refusal::Role(_) | Refusal::Contract(_))
+                    }) =>
             {
                 result.clone()
             }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::roles::PendingChanges;
 
 fn key(id: u8) -> PublicKey {
     PublicKey([id; 32])
@@ -76,16 +77,16 @@ fn leaves_round_trip_and_other_bytes_are_errors() {
         assert_eq!(OperatorRecord::from_bytes(&record.to_bytes()), Ok(record.clone()));
         only_whole(&record.to_bytes(), OperatorRecord::from_bytes);
     }
-    let pending = PendingAccess {
-        changes: all_changes(),
+    let pending = PendingChanges {
+        changes: all_changes().into_iter().map(Into::into).collect(),
         proposer: key(1),
         until: LedgerTime(5),
         approvals: vec![key(1), key(2)],
     };
-    assert_eq!(PendingAccess::from_bytes(&pending.to_bytes()), Ok(pending.clone()));
-    only_whole(&pending.to_bytes(), PendingAccess::from_bytes);
-    let begun = PendingAccess::without_changes(&pending.to_bytes());
-    assert_eq!(begun, Ok(PendingAccess { changes: vec![], ..pending }));
+    assert_eq!(PendingChanges::from_bytes(&pending.to_bytes()), Ok(pending.clone()));
+    only_whole(&pending.to_bytes(), PendingChanges::from_bytes);
+    let begun = PendingChanges::without_changes(&pending.to_bytes());
+    assert_eq!(begun, Ok(PendingChanges { changes: vec![], ..pending }));
     let timeouts = ViewTimeouts { first_ms: 1, longest_ms: 2 };
     assert_eq!(ViewTimeouts::from_bytes(&timeouts.to_bytes()), Ok(timeouts));
     only_whole(&timeouts.to_bytes(), ViewTimeouts::from_bytes);

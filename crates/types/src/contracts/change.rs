@@ -128,8 +128,8 @@ impl ContractChange {
     }
 }
 
-/// Why the ledger refuses a [`ContractChange`]. Like a [`crate::Refusal`], it is the one byte of the
-/// transaction's output. If the last approval finds that the module is bad, that approval *commits* with
+/// Why the ledger refuses a [`ContractChange`]. See [`crate::Refusal::Contract`].
+/// If the last approval finds that the module is bad, that approval *commits* with
 /// the byte as its output, and ends the proposal without any change (W3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]

@@ -2,10 +2,11 @@
 //! of [`crate::AccessRequest::Propose`] with more kinds of change.
 
 use super::{Budget, Grant};
-use crate::access::{AccessChange, MAX_CHANGES, PROPOSE, PendingAccess, read_text};
+use crate::access::{AccessChange, MAX_CHANGES, PROPOSE, read_text};
 use crate::bytes::PublicKey;
 use crate::contracts::ContractChange;
 use crate::layout::{LayoutError, Reader, Writer};
+use crate::limits;
 use crate::time::LedgerTime;
 
 /// One change that operators can propose. Each does one thing, so a late approval cannot restore
@@ -147,8 +148,7 @@ fn read_changes(mut reader: Reader<'_>) -> Result<Vec<LedgerChange>, LayoutError
     Ok(changes)
 }
 
-/// The state leaf of a proposal that waits for approvals. Unlike [`PendingAccess`], it can hold
-/// every kind of change.
+/// The state leaf of a proposal that waits for approvals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingChanges {
     /// The operator that proposed the changes.
@@ -161,17 +161,14 @@ pub struct PendingChanges {
     pub changes: Vec<LedgerChange>,
 }
 
-impl From<PendingAccess> for PendingChanges {
-    fn from(PendingAccess { proposer, until, approvals, changes }: PendingAccess) -> Self {
-        Self { proposer, until, approvals, changes: changes.into_iter().map(LedgerChange::Access).collect() }
-    }
-}
-
 impl PendingChanges {
     /// Encodes this value as a leaf of the state.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::untagged();
-        PendingAccess::write_head(&mut writer, (&self.proposer, self.until, &self.approvals));
+        writer.fixed(&self.proposer.0).u64(self.until.0).count(self.approvals.len());
+        for operator in &self.approvals {
+            writer.fixed(&operator.0);
+        }
         write_changes(&mut writer, &self.changes);
         writer.finish()
     }
@@ -182,13 +179,28 @@ impl PendingChanges {
     /// If `bytes` is truncated, is malformed, or has trailing data.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, LayoutError> {
         let mut reader = Reader::new(bytes);
-        let head = PendingAccess::read_head(&mut reader)?;
-        Ok(Self { changes: read_changes(reader)?, ..head.into() })
+        let head = Self::read_head(&mut reader)?;
+        Ok(Self { changes: read_changes(reader)?, ..head })
+    }
+
+    /// Like [`PendingChanges::from_bytes`], but leaves `changes` empty. The ledger needs that list only when it
+    /// applies the proposal.
+    ///
+    /// # Errors
+    /// If the fields before `changes` are truncated or invalid.
+    pub fn without_changes(bytes: &[u8]) -> Result<Self, LayoutError> {
+        Self::read_head(&mut Reader::new(bytes))
+    }
+
+    fn read_head(reader: &mut Reader<'_>) -> Result<Self, LayoutError> {
+        let (proposer, until) = (PublicKey(reader.array()?), LedgerTime(reader.u64()?));
+        let count = reader.count(limits::MAX_GENESIS_KEYS, "approvals")?;
+        let approvals = (0..count).map(|_| Ok(PublicKey(reader.array()?))).collect::<Result<_, _>>()?;
+        Ok(Self { proposer, until, approvals, changes: Vec::new() })
     }
 }
 
-/// Why the ledger refuses a change of applications, roles or budgets. Like a [`crate::Refusal`], it is
-/// the one byte of the failed transaction's output.
+/// Why the ledger refuses a change of applications, roles or budgets. See [`crate::Refusal::Role`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RoleRefusal {

@@ -1,6 +1,6 @@
 use super::*;
 use crate::layout::LayoutError;
-use crate::{AccessChange, AccessRequest, LedgerTime, Operation, PendingAccess, PublicKey, Refusal, rules};
+use crate::{AccessChange, AccessRequest, LedgerTime, Operation, PublicKey, Refusal, rules};
 
 fn range(text: &str) -> KeyRange {
     KeyRange::parse(text).unwrap()
@@ -100,8 +100,9 @@ fn proposals_keep_the_layout_of_version_3() {
     let payload = AccessRequest::Propose { changes: vec![old.clone()] }.to_payload();
     assert_eq!(LedgerChange::to_payload(&[old.clone().into()]), payload);
     let (until, approvals) = (LedgerTime(5), vec![client]);
-    let pending = PendingAccess { proposer: client, until, approvals, changes: vec![old.clone()] };
-    assert_eq!(PendingChanges::from(pending.clone()).to_bytes(), pending.to_bytes());
+    let pending = PendingChanges { proposer: client, until, approvals, changes: vec![old.clone().into()] };
+    let head = [&client.0[..], &5_u64.to_be_bytes(), &1_u32.to_be_bytes(), &client.0].concat();
+    assert_eq!(pending.to_bytes(), [&head, &payload[1..]].concat());
     let grant = Grant { app: Some("kv".into()), range: range("a*"), rights: Rights::Write };
     let changes = vec![
         old.into(),
@@ -122,7 +123,7 @@ fn proposals_keep_the_layout_of_version_3() {
     assert_eq!(LedgerChange::from_payload(&payload), Ok(changes.clone()));
     assert_eq!(LedgerChange::from_payload(&[&payload[..], &[0]].concat()), Err(LayoutError::Trailing));
     assert!((0..payload.len()).all(|cut| LedgerChange::from_payload(&payload[..cut]).is_err()));
-    let pending = PendingChanges { changes, ..pending.into() };
+    let pending = PendingChanges { changes, ..pending };
     assert_eq!(PendingChanges::from_bytes(&pending.to_bytes()), Ok(pending));
 }
 
@@ -130,7 +131,12 @@ fn proposals_keep_the_layout_of_version_3() {
 fn the_codes_of_refusals_do_not_overlap() {
     let codes: Vec<u8> = (0..=255).filter(|code| RoleRefusal::from_code(*code).is_some()).collect();
     assert_eq!(codes, (64..75).collect::<Vec<_>>());
-    assert!(codes.iter().all(|code| Refusal::from_code(*code).is_none()));
+    for code in 0..=u8::MAX {
+        let refusal = Refusal::from_code(code);
+        assert_eq!(matches!(refusal, Some(Refusal::Role(_))), codes.contains(&code));
+        assert_eq!(matches!(refusal, Some(Refusal::Contract(_))), (96..109).contains(&code));
+        assert!(refusal.is_none_or(|refusal| refusal.code() == code));
+    }
 }
 
 #[test]

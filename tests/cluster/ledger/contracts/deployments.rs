@@ -96,15 +96,15 @@ async fn a_bad_module_from_another_program_gets_no_approval_or_ends_with_it() {
         &["the proposed module cannot be a contract"],
     );
     let approval = second.access().approve(id).await.unwrap().committed().unwrap();
-    assert_eq!(approval.contract_refusal(), Some(ContractRefusal::BadModule));
+    assert_eq!(approval.refusal(), Some(quorate_client::Refusal::Contract(ContractRefusal::BadModule)));
     assert_eq!(show(&net, &id.to_string())["state"], "refused");
     assert_eq!(first.access().contracts().await.unwrap(), []);
 }
 
 #[test]
-fn version_7_brings_the_later_imports_and_the_removal_of_uploads() {
+fn after_a_raise_operators_deploy_the_later_imports_and_remove_uploads() {
     let place = Place::new();
-    let net = place.new_testnet(&ONE_MEMBER);
+    let net = place.new_testnet(&[&ONE_MEMBER[..], &["--first-rules"]].concat());
     net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
     until("the replica votes", || net.status().0);
     text(&net, 1, "rules raise --to 6");
@@ -112,11 +112,11 @@ fn version_7_brings_the_later_imports_and_the_removal_of_uploads() {
     for (file, wasm) in [("count.wasm", counter(1)), ("token.wasm", token)] {
         std::fs::write(net.dir().join(file), wasm).unwrap();
     }
-    json(&net, 1, "contract deploy cash --wasm count.wasm");
-    for line in ["contract deploy cash --wasm token.wasm", "contract prune"] {
-        has(&refusal(&net, 1, line, 4), &["version 7", "quorate rules raise"]);
+    for line in ["contract deploy cash --wasm count.wasm", "contract prune"] {
+        has(&refusal(&net, 1, line, 4), &["follows version 6", "quorate rules raise"]);
     }
     text(&net, 1, "rules raise --to 7");
+    json(&net, 1, "contract deploy cash --wasm count.wasm");
     json(&net, 1, "contract deploy cash --wasm token.wasm");
     assert_eq!([1, 0].map(|_| json(&net, 1, "contract prune")["parts"].clone()), [1, 0]);
     refusal(&net, 1, "contract call cash x", 5);

@@ -2,6 +2,8 @@
 
 use super::receipts::proven_put;
 use super::{ONE_REPLICA, Proxy, ask, base64};
+use crate::ledger::contracts::connect;
+use quorate_client::roles::LedgerChange;
 use serde_json::json;
 use support::harness::{Net, Place, until, words};
 use support::scrape;
@@ -24,14 +26,18 @@ impl Proxy {
 #[test]
 fn a_running_proxy_takes_large_values_once_operators_have_upgraded_coord() {
     let place = Place::new();
-    let net = place.new_testnet(&ONE_REPLICA);
+    let net = place.new_testnet(&[&ONE_REPLICA[..], &["--first-rules"]].concat());
     place.succeed(&words("testnet up net --detach --only 0"));
     until("the replica votes", || net.status().0);
     let refusal = |line: &str| net.fail(&words(&format!("{line} --key keys/operator.pem")), 4).to_string();
     assert!(refusal("app upgrade coord").contains("rules raise"));
     net.succeed(&words("--timeout 60s rules raise"));
     assert!(refusal("app upgrade coord").contains("app add coord"));
-    net.json(&words("app add coord"));
+    // Earlier releases added coord without its upgrade.
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let (operator, add) = (connect(&net, "operator").await, LedgerChange::AddApplication("coord".into()));
+        operator.access().propose(vec![add]).await.unwrap().committed().unwrap();
+    });
 
     let (proxy, large) = (Proxy::start(&net, ""), long_text('a', 1_536 << 10));
     let put = json!({ "key": base64("a"), "value": base64(&large) });
@@ -40,7 +46,7 @@ fn a_running_proxy_takes_large_values_once_operators_have_upgraded_coord() {
     assert_eq!(proxy.call("kv/txn", &txn).json()["message"], "etcdserver: request is too large");
     assert!(refusal("app upgrade kv").contains("only coord"));
     net.json(&words("app upgrade coord"));
-    assert!(refusal("app upgrade coord").contains("already"));
+    assert_eq!(net.json(&words("app upgrade coord"))["change"], "coord is upgraded already");
 
     assert_eq!(proxy.put("a", &large), 2);
     assert!(proxy.has("a", &large));

@@ -1,7 +1,7 @@
 //! The work of two operators, without a command.
 
 use quorate::audit::{Options, Report, audit};
-use quorate_client::governance::{Change, RaiseOutcome, ReadyFrom, Request};
+use quorate_client::governance::{Change, RaiseOutcome, ReadyFrom, Request, Seating};
 use quorate_client::{Client, TrustRoot};
 use std::path::Path;
 
@@ -10,7 +10,8 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 /// Returns the first block on which the newcomer votes.
 pub(crate) async fn add_member(first: &Client, second: &Client, request: &str) -> Result<u64> {
     let joiner = Request::from_text(request, &first.trust().ledger())?.joiner;
-    let faults = first.access().current().await?.membership().await?.set.faults;
+    let known = first.access().current().await?.membership().await?;
+    let faults = Seating::new(first, known.newest()).faults_with_newcomer();
     let (change, ready) = (Change { add: Some(joiner), remove: None, faults }, ReadyFrom::default());
     let proposed = first.access().propose_members(&change, &ready).await?.committed()?;
     let decided = second.access().approve_members(proposed.verified.id, &ready).await?.committed()?;

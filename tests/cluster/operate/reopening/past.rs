@@ -146,12 +146,12 @@ fn o10_the_report_lists_each_decision_that_is_undone() {
     for name in words("thief till shop") {
         json(&net, &format!("client add {name} {name}.pem"));
     }
-    json(&net, "operator add ann ann.pem");
+    json(&net, "operator add ann ann.pem --approvals 1");
     let good = json(&net, "kv put balance 100")["height"].clone();
     let decisions = [
         ("client remove thief", "client thief (qpk1…is removed"),
         ("client freeze till", "client till…is frozen"),
-        ("client add late late.pem", "client late…may write"),
+        ("client add late late.pem", "client late…is registered"),
         ("client rotate --to next.pem --key shop.pem", "client shop replaces its key"),
         ("role allow acme write acme/*", "role acme may write"),
         ("role give acme late", "late…gets the role acme"),
@@ -161,7 +161,7 @@ fn o10_the_report_lists_each_decision_that_is_undone() {
         ("operator set --view-timeout 4s --view-timeout-max 32s", "after 4000 ms"),
         ("member address node0 --peer 127.0.0.9:9", "member node0 has another address"),
         ("operator remove ann", "operator ann…leaves"),
-        ("operator add ben ben.pem", "operator ben…joins"),
+        ("operator add ben ben.pem --approvals 1", "operator ben…joins"),
         ("operator approvals 2", "2 operators must approve"),
     ];
     for (line, _) in decisions {

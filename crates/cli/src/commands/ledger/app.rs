@@ -10,6 +10,9 @@ use crate::context::Context;
 use crate::escape::shown;
 use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
+use crate::governance::progress::More;
+use crate::governance::roles::addition_of;
+use crate::governance::roles::outlook::is_coord_upgraded;
 use crate::governance::wait::Wait;
 use crate::names::{self, word};
 use crate::schema::{Schema, Time};
@@ -66,10 +69,10 @@ pub(crate) enum App {
         #[command(flatten)]
         wait: Wait,
     },
-    /// Let coord store values of up to 1.5 MiB, and take over an etcd's data
+    /// Let an older coord store values of up to 1.5 MiB, and take over an etcd's data
     ///
-    /// The upgrade is for good, and needs version 7 of the rules. Replace all proxies of version 0.2.0
-    /// first: they stop at the first request that they do not know. You sign as an operator.
+    /// `app add coord` includes the upgrade, so only a ledger that got coord from an earlier release
+    /// needs this. The upgrade is for good. You sign as an operator.
     #[command(after_help = "Example:\n  quorate app upgrade coord --key operator.pem")]
     Upgrade {
         /// Name of the application: coord
@@ -89,11 +92,15 @@ pub(crate) async fn run(context: &Context, command: App) -> Result {
         App::Keys(asked) => keys::run(context, asked).await,
         App::Add { name, wait } => {
             names::check_new(&name)?;
-            let council = Council::meet_on_roles(&wait.onto(context)).await?;
-            council.decide_on_roles(vec![LedgerChange::AddApplication(name)]).await
+            let council = Council::meet(&wait.onto(context)).await?;
+            council.decide_on_roles(addition_of(&name)).await
         }
         App::Upgrade { name, wait } => {
-            let council = Council::meet_on_upgrades(&wait.onto(context)).await?;
+            let council = Council::meet(&wait.onto(context)).await?;
+            if name == coord::APP && is_coord_upgraded(&council.client, council.settings.height).await? {
+                council.report_done("coord is upgraded already", More::Roles { warnings: Vec::new() });
+                return Ok(());
+            }
             council.decide_on_roles(vec![LedgerChange::UpgradeApplication(name)]).await
         }
         App::List => list(context).await,

@@ -13,7 +13,7 @@ use crate::commands::ledger::reader;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::{self, Council};
-use crate::governance::overrides::Overrides;
+use crate::governance::overrides::Risks;
 use crate::governance::progress::{ACCESS_CHANGE, More};
 use crate::governance::wait::Wait;
 use crate::governance::{current, decide, settle, submit_call, words};
@@ -32,9 +32,10 @@ use std::time::Duration;
 pub(crate) enum Access {
     /// Register clients, so that they can send transactions
     ///
-    /// The command returns when all reachable gateways accept transactions from the new clients.
+    /// A client has the rights of its roles, and of the role `default`. The command returns when all
+    /// reachable gateways accept transactions from the new clients.
     #[command(
-        after_help = "Examples:\n  quorate client add shop qpk1... --key operator.pem\n  quorate client add \
+        after_help = "Examples:\n  quorate client add shop qpk1... --role shop --key operator.pem\n  quorate client add \
                             --file clients.csv --key operator.pem\n\nThe file has a client on each line: \
                             NAME,KEY. Spreadsheets save such files as CSV. It may have a title, headings \
                             and further columns. A line that begins with # adds nobody."
@@ -50,6 +51,9 @@ pub(crate) enum Access {
         /// already registered are skipped, even if they are frozen or have replaced their key
         #[arg(long, conflicts_with = "name")]
         file: Option<PathBuf>,
+        /// Give this role to each new client, in the same proposal; may be repeated
+        #[arg(long = "role", value_name = "ROLE")]
+        roles: Vec<String>,
         /// Accept a name that another client has, or that looks the same
         #[arg(long)]
         allow_same_name: bool,
@@ -122,6 +126,8 @@ pub(crate) enum Operators {
     /// List the operators, the settings that they control, and the pending proposals
     List,
     /// Add an operator, who can then propose and approve changes
+    ///
+    /// The same proposal raises the approvals to a majority of the operators, unless they are higher.
     Add {
         /// Name of the operator
         name: String,
@@ -132,6 +138,10 @@ pub(crate) enum Operators {
         /// approves with several keys counts only once
         #[arg(long, value_name = "OPERATOR")]
         spare_of: Option<String>,
+        /// How many operators must approve each change afterwards; by default at least a majority, and
+        /// unchanged for a spare key
+        #[arg(long, value_name = "NUMBER")]
+        approvals: Option<u16>,
         /// Accept a name that another operator has, or that looks the same
         #[arg(long)]
         allow_same_name: bool,
@@ -148,6 +158,9 @@ pub(crate) enum Operators {
         /// Remove every key of this person, including spare keys
         #[arg(long)]
         all_keys: bool,
+        /// How many operators must approve each change afterwards; unchanged by default
+        #[arg(long, value_name = "NUMBER")]
+        approvals: Option<u16>,
         #[command(flatten)]
         wait: Wait,
     },
@@ -172,7 +185,7 @@ pub(crate) enum Operators {
         #[command(flatten)]
         wait: Wait,
         #[command(flatten)]
-        overrides: Overrides,
+        risks: Risks,
     },
     /// The same as `proposal withdraw`
     Withdraw {
@@ -224,7 +237,7 @@ impl From<Registry> for RegistryMode {
 
 pub(crate) async fn run(context: &Context, command: Access) -> Result {
     match command {
-        Access::Add { name, public, file, allow_same_name, wait } => {
+        Access::Add { name, public, file, roles, allow_same_name, wait } => {
             let list = match (name, public, file) {
                 (Some(name), Some(public), _) => {
                     file::List::of(vec![named_key(context, name, &public, |card| card.client)?])
@@ -232,16 +245,19 @@ pub(crate) async fn run(context: &Context, command: Access) -> Result {
                 (_, _, Some(file)) => file::read(&file)?,
                 _ => unreachable!("clap requires a name with a key, or a file"),
             };
-            add::run(&wait.onto(context), &list, allow_same_name).await
+            add::run(&wait.onto(context), &list, &roles, allow_same_name).await
         }
         Access::Remove { client, wait } => {
-            change_client(&wait.onto(context), &client, AccessChange::RemoveClient).await
+            let council = Council::meet_urgently(&wait.onto(context)).await?;
+            change_client(context, &council, &client, AccessChange::RemoveClient).await
         }
         Access::Freeze { client, wait } => {
-            change_client(&wait.onto(context), &client, AccessChange::FreezeClient).await
+            let council = Council::meet_urgently(&wait.onto(context)).await?;
+            change_client(context, &council, &client, AccessChange::FreezeClient).await
         }
         Access::Unfreeze { client, wait } => {
-            change_client(&wait.onto(context), &client, AccessChange::UnfreezeClient).await
+            let council = Council::meet(&wait.onto(context)).await?;
+            change_client(context, &council, &client, AccessChange::UnfreezeClient).await
         }
         Access::Rotate { to, at_once, open } => rotate(context, &to, at_once, open.as_deref()).await,
         Access::List { former } => show::clients(context, former).await,
@@ -252,11 +268,11 @@ pub(crate) async fn run(context: &Context, command: Access) -> Result {
 pub(crate) async fn run_operators(context: &Context, command: Operators) -> Result {
     match command {
         Operators::List => show::operators(context).await,
-        Operators::Approve { id, wait, overrides } => {
-            proposal::approve(&overrides.onto(wait.onto(context)), &id, None, Group::MemberOrOperator).await
+        Operators::Approve { id, wait, risks } => {
+            proposal::approve(&risks.onto(wait.onto(context)), &id, None, Group::MemberOrOperator).await
         }
         Operators::Withdraw { id } => proposal::withdraw(context, &id, Group::MemberOrOperator).await,
-        Operators::Add { name, public, spare_of, allow_same_name, wait } => {
+        Operators::Add { name, public, spare_of, approvals, allow_same_name, wait } => {
             let context = &wait.onto(context);
             let operator = named_key(context, name, &public, |card| card.operator)?;
             let council = Council::meet(context).await?;
@@ -269,10 +285,10 @@ pub(crate) async fn run_operators(context: &Context, command: Operators) -> Resu
             let clients = taken_names::clients_like(context, council.access(), new).await?;
             taken_names::warn_of_shared(context, new, clients.iter().map(|client| &client.name));
             let change = AccessChange::AddOperator { operator, spare_of };
-            council.decide(change).await
+            council.decide_on_operators(vec![change], approvals, None).await
         }
-        Operators::Remove { operator, all_keys, wait } => {
-            remove_operator(&wait.onto(context), &operator, all_keys).await
+        Operators::Remove { operator, all_keys, approvals, wait } => {
+            remove_operator(&wait.onto(context), &operator, all_keys, approvals).await
         }
         Operators::Approvals { number, wait } => {
             decide(&wait.onto(context), AccessChange::SetApprovals(number)).await
@@ -282,17 +298,34 @@ pub(crate) async fn run_operators(context: &Context, command: Operators) -> Resu
 }
 
 /// Removes the key that `operator` names or, with `all_keys`, every key of that person.
-async fn remove_operator(context: &Context, operator: &str, all_keys: bool) -> Result {
+async fn remove_operator(
+    context: &Context,
+    operator: &str,
+    all_keys: bool,
+    approvals: Option<u16>,
+) -> Result {
     let council = Council::meet(context).await?;
     if all_keys {
         let keys = keys::of_person(context, &council, operator).await?;
-        return council.decide_all(keys.into_iter().map(AccessChange::RemoveOperator).collect()).await;
+        return council
+            .decide_on_operators(
+                keys.into_iter().map(AccessChange::RemoveOperator).collect(),
+                approvals,
+                None,
+            )
+            .await;
     }
     let key = keys::operator(context, &council.operators, operator)?;
-    let changes = vec![AccessChange::RemoveOperator(key).into()];
-    let remaining = words::remaining(&key, &changes, &council.operators);
+    let change = AccessChange::RemoveOperator(key);
+    let remaining = words::remaining(&key, &[change.clone().into()], &council.operators);
     let remaining: Vec<String> = remaining.iter().map(|other| public_key_to_text(&other.key)).collect();
-    council.decide_with(changes, Some(More::Removal { remaining_keys: remaining.clone() })).await?;
+    council
+        .decide_on_operators(
+            vec![change],
+            approvals,
+            Some(More::Removal { remaining_keys: remaining.clone() }),
+        )
+        .await?;
     if let Some(other) = remaining.first() {
         context.output.note(format!("to remove the person: quorate operator remove {other} --all-keys"));
     }
@@ -332,10 +365,10 @@ fn named_key(context: &Context, name: String, public: &str, part: fn(Card) -> Na
 
 async fn change_client(
     context: &Context,
+    council: &Council,
     name: &str,
     change: impl FnOnce(PublicKey) -> AccessChange,
 ) -> Result {
-    let council = Council::meet(context).await?;
     let key = keys::client(context, council.access(), name).await?;
     let record = council.access().rights_of(&[key]).await?.pop().and_then(|rights| rights.record);
     if let Some(record) = record.filter(|record| record.removed) {
@@ -362,7 +395,7 @@ async fn change_client(
 
 async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>) -> Result {
     let client = context.client(None).await?;
-    council::need_rules(client.access().settings().await?.rules)?;
+    council::need_rules(client.access().settings().await?.rules, council::POSSIBLE)?;
     let next = context.read_key(to).map_err(|failure| match to.exists() {
         true => failure,
         false => failure.only_fix("create the next key first: quorate key new --out FILE"),

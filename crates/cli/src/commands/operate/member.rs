@@ -14,18 +14,17 @@ use super::proposal::{self, Group};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::addresses;
+use crate::governance::council::{Council, proposed_already};
 use crate::governance::documents::MEMBER_WITHDRAW;
 use crate::governance::obstacles::doubts;
-use crate::governance::overrides::{Overrides, Risks};
+use crate::governance::overrides::Risks;
 use crate::governance::progress::{Approval, MEMBER_APPROVE, MEMBER_PROPOSE, NewMembers};
 use crate::governance::proposal::Proposal;
 use crate::governance::raising::standing::of_all_members;
 use crate::governance::seats::SeatingWords;
 use crate::governance::voters::Voters;
 use crate::governance::wait::{self, Wait};
-use crate::governance::{
-    Stage, as_operator, council, current, decide, outdated, seats, submit_call, verb, what_next,
-};
+use crate::governance::{Stage, as_operator, current, outdated, seats, submit_call, verb, what_next};
 use crate::names::word;
 use crate::options::NodeFile;
 use crate::schema::Schema;
@@ -65,7 +64,8 @@ pub(crate) enum Command {
     /// Propose a node as a new member
     ///
     /// Give the newcomer's request. Or run this on the machine of the node, with --dir and --peer.
-    /// The node must run, and must reach the members.
+    /// The node must run, and must reach the members. The same proposal raises the number of
+    /// tolerated faults as far as the members then allow.
     #[command(after_help = "Examples:\n  quorate member add eve-request.toml --key operator.pem\n  \
                             quorate member add --dir eve --peer 10.0.0.5:7238 --key operator.pem")]
     Add(joining::Add),
@@ -147,7 +147,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         wait: Wait,
         #[command(flatten)]
-        overrides: Overrides,
+        risks: Risks,
     },
     /// The same as `proposal withdraw`
     Withdraw {
@@ -187,14 +187,9 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
             remove(&risks.onto(wait.onto(context)), name, faults).await
         }
         Command::Address { name, peer, api, wait } => address(&wait.onto(context), name, (peer, api)).await,
-        Command::Approve { id, ready, wait, overrides } => {
-            proposal::approve(
-                &overrides.onto(wait.onto(context)),
-                &id,
-                ready.as_deref(),
-                Group::MemberOrOperator,
-            )
-            .await
+        Command::Approve { id, ready, wait, risks } => {
+            proposal::approve(&risks.onto(wait.onto(context)), &id, ready.as_deref(), Group::MemberOrOperator)
+                .await
         }
         Command::Withdraw { id } => proposal::withdraw(context, &id, Group::MemberOrOperator).await,
     }
@@ -243,7 +238,7 @@ async fn propose(
         for other in same.iter().filter(|other| !other.has_expired(client) && !voters.is_stuck(other)) {
             if !outdated::is_refused(client, known.height.get(), other.id, &other.matter).await? {
                 let what = format!("this change is proposed already: {}", seating.in_words(&change));
-                return Err(council::proposed_already(what, other.id));
+                return Err(proposed_already(what, other.id));
             }
         }
     }
@@ -365,12 +360,12 @@ async fn address(context: &Context, member: String, (peer, api): (Option<String>
         }
     }
     addresses::warn(context, peer.as_deref(), api.as_deref()).await;
-    decide(context, AccessChange::SetMemberAddress { member, peer, api }).await
+    Council::meet_urgently(context).await?.decide(AccessChange::SetMemberAddress { member, peer, api }).await
 }
 
 fn bad_address(option: &str, address: &str, fault: impl Into<String>) -> Failure {
     Failure::input(format!("{option} {} cannot be used", word(address)), fault)
-        .fix("write addresses like these: --peer 10.0.0.5:7238 --api http://10.0.0.5:7238")
+        .fix("write addresses like these: --peer 10.0.0.5:7238 --api https://10.0.0.5:7238")
 }
 
 /// Finds the member whose vote key is in the node's directory.

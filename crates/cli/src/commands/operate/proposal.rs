@@ -11,7 +11,7 @@ use crate::governance::council::Council;
 use crate::governance::documents::{
     MEMBER_WITHDRAW, PROPOSAL_LIST, PROPOSAL_SHOW, PROPOSAL_WITHDRAW, Withdrawn,
 };
-use crate::governance::overrides::Overrides;
+use crate::governance::overrides::Risks;
 use crate::governance::progress::{Approval, PROPOSAL_APPROVE};
 use crate::governance::proposal::{Matter, Prefix, Proposal, look};
 use crate::governance::raising::proposals;
@@ -23,7 +23,6 @@ use clap::Subcommand;
 use quorate_client::Client;
 use quorate_client::governance::Raises;
 use quorate_types::contracts::ContractRefusal::{AlreadyPaused, NotPaused, OtherModule};
-use quorate_types::roles::RoleRefusal;
 use quorate_types::{ErrorCode, Refusal};
 use serde_json::Value;
 
@@ -58,7 +57,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         wait: Wait,
         #[command(flatten)]
-        overrides: Overrides,
+        risks: Risks,
     },
     /// Take back a change that you proposed
     Withdraw {
@@ -78,8 +77,8 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
         Command::List => show::list(context).await,
         Command::Show { id, wait } => show::one(&wait.onto(context), &id).await,
-        Command::Approve { id, ready, wait, overrides } => {
-            approve(&overrides.onto(wait.onto(context)), &id, ready.as_deref(), Group::Proposal).await
+        Command::Approve { id, ready, wait, risks } => {
+            approve(&risks.onto(wait.onto(context)), &id, ready.as_deref(), Group::Proposal).await
         }
         Command::Withdraw { id } => withdraw(context, &id, Group::Proposal).await,
     }
@@ -141,7 +140,7 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
         }
         details::warning(&details).into_iter().for_each(|warning| context.output.note(warning));
     }
-    outdated::check(context, (&client, height), &proposal, &voters).await?;
+    outdated::check(&client, height, &proposal, &voters).await?;
     let approved = match &proposal.matter {
         Matter::Raise(_) => {
             raise::approve(context, (raises.expect(FOUND), proposal.id), &voters, approval).await
@@ -190,13 +189,9 @@ fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failu
             .fix("then propose what is still wanted")
     };
     let Some(code) = failure.refusal else { return failure };
-    if RoleRefusal::from_code(code).is_some()
-        || [OtherModule, AlreadyPaused, NotPaused].iter().any(|refusal| refusal.code() == code)
-    {
-        return impossible(failure);
-    }
     match Refusal::from_code(code) {
-        None | Some(Refusal::NotReady) => failure,
+        Some(Refusal::Contract(OtherModule | AlreadyPaused | NotPaused)) => impossible(failure),
+        None | Some(Refusal::NotReady | Refusal::Contract(_)) => failure,
         Some(Refusal::AlreadyApproved) => {
             let failure =
                 failure.what(format!("the proposal has {}, and yours is one", voters.progress(proposal)));

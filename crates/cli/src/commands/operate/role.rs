@@ -27,8 +27,8 @@ const RIGHTS: &str = "Rights:\n  read RANGE     read the keys, topics and leases
 pub(crate) enum Command {
     /// Add a right to a role
     ///
-    /// Roles only add rights. Every key has the role `default`, which at first may do everything. So
-    /// a grant matters only after `role revoke default all`.
+    /// Roles only add rights. Every key has the role `default`, so a grant matters only if that role
+    /// does not allow the same.
     #[command(after_help = format!(
         "Examples:\n  quorate role allow acme write 'acme/*'\n  quorate role allow acme call --app tokens\n  \
          quorate role allow auditor read --all-apps\n\n{RIGHTS}"

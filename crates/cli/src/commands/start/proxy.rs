@@ -220,14 +220,12 @@ async fn serve(context: &Context, proxy: &Proxy) -> Result<u8> {
 }
 
 fn not_started(error: StartError) -> Failure {
-    const ADD: &str = "add it: quorate app add coord --key OPERATOR.pem";
     let failure = |code| Failure::new(code).what("the proxy cannot start").why(error.to_string());
     match &error {
         StartError::Diverged(why) => stopped(why.clone()),
-        StartError::NoCoord { needs_raise: false } => failure(ErrorCode::NotFound).only_fix(ADD),
-        StartError::NoCoord { needs_raise: true } => failure(ErrorCode::NotFound)
-            .only_fix("reach the newest rules first: quorate rules raise --key OPERATOR.pem")
-            .fix(format!("then {ADD}")),
+        StartError::NoCoord => {
+            failure(ErrorCode::NotFound).only_fix("add it: quorate app add coord --key OPERATOR.pem")
+        }
         StartError::MayNotWrite(scope) => failure(ErrorCode::ApplicationFailed)
             .only_fix("name the keys that it may write: --scope 'PREFIX*'")
             .fix(format!("or ask an operator: quorate role allow ROLE write '{scope}' --app coord")),

@@ -59,6 +59,7 @@ impl Outlook {
                     names.insert((*role).to_owned());
                     keys.insert(*key);
                 }
+                Step::Access(AccessChange::AddClient(client)) => drop(keys.insert(client.key)),
                 Step::Access(_)
                 | Step::AddApplication(_)
                 | Step::UpgradeApplication(_)
@@ -89,10 +90,8 @@ impl Outlook {
         let built_ins = rules::rules(settings.rules).unwrap_or_else(rules::newest).built_ins;
         let applications = access.applications().await?;
         let contracts = access.contracts().await?.into_iter().collect();
-        let is_upgraded = steps.iter().any(|step| matches!(step, Step::UpgradeApplication(_))) && {
-            let key = RoleKey::Upgrade(coord::APP).to_bytes();
-            prove(client, &[StateKey::Of("", &key[1..])], settings.height).await?.leaf(0).is_some()
-        };
+        let is_upgraded = steps.iter().any(|step| matches!(step, Step::UpgradeApplication(_)))
+            && is_coord_upgraded(client, settings.height).await?;
         Ok(Self {
             registry: settings.registry,
             built_ins,
@@ -125,6 +124,21 @@ impl Outlook {
         let obstacles: Vec<_> = steps.iter().map(&mut take).collect();
         let finding = |(step, obstacle)| Finding { obstacle, warnings: after.warnings(step, names) };
         steps.iter().zip(obstacles).map(finding).collect()
+    }
+
+    /// The rights of the role `default` that, after `steps`, allow all or some of what these take away.
+    pub(crate) fn kept_by_default(&self, steps: &[Step<'_>]) -> Vec<Right> {
+        let mut after = self.clone();
+        steps.iter().for_each(|step| after.apply(step));
+        let lost = Vec::from_iter(steps.iter().flat_map(|step| match step {
+            Step::Revoke(_, right) => vec![right.clone()],
+            Step::Take(role, _) => Right::all_of(&self.role(role).grants),
+            _ => Vec::new(),
+        }));
+        let default = after.role(DEFAULT);
+        let mut kept = Right::all_of(&default.grants);
+        kept.retain(|held| lost.iter().any(|right| overlapping(default, right).contains(held)));
+        kept
     }
 
     fn apply(&mut self, step: &Step<'_>) {
@@ -227,6 +241,20 @@ impl Outlook {
                     ));
                 } else if replaces.is_none() && !self.roles.values().any(|role| allows(role, &call)) {
                     warnings.push(format!("the role default may not call it; to let a role do so: quorate role allow ROLE call --app {name}"));
+                }
+            }
+            Step::Access(AccessChange::AddClient(client)) => {
+                let given =
+                    self.held[&self.first[&client.key]].iter().filter_map(|role| self.roles.get(role));
+                let roles = || given.clone().chain([default]);
+                let mut grants = roles().flat_map(|role| &role.grants).peekable();
+                if grants.peek().is_none() {
+                    warnings.push(NO_RIGHTS.to_owned());
+                } else if self.registry != RegistryMode::Open
+                    && grants.any(|grant| grant.rights.writes())
+                    && roles().all(|role| role.budget == Budget(0))
+                {
+                    warnings.push(format!("no role of a new client has a budget; {NO_BUDGET}"));
                 }
             }
             // A contract asks for its roles by their names, so they need no grants.
@@ -384,8 +412,16 @@ impl Outlook {
     }
 }
 
+/// Whether `coord` is upgraded in a proven state at `height` or later.
+pub(crate) async fn is_coord_upgraded(client: &Client, height: u64) -> Result<bool> {
+    let key = RoleKey::Upgrade(coord::APP).to_bytes();
+    Ok(prove(client, &[StateKey::Of("", &key[1..])], height).await?.leaf(0).is_some())
+}
+
 pub(crate) const NOT_PRIVATE: &str =
     "the ledger is not private, so everybody may read it; to change that: quorate operator set --private";
+const NO_RIGHTS: &str = "a new client has no rights until it gets a role: quorate role give ROLE CLIENT, or at once \
+                         with client add --role ROLE; to see the roles: quorate role list";
 pub(crate) const OPEN: &str =
     "budgets do not apply, because the ledger is open; to close it: quorate operator set --registry closed";
 

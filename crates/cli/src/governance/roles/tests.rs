@@ -122,3 +122,14 @@ fn the_steps_of_one_proposal_count_together() {
     let findings = narrowed().findings(&twice, &KeyNames::default());
     assert!(findings[0].obstacle.is_none() && findings[1].obstacle.is_some());
 }
+
+#[test]
+fn what_default_still_gives_is_named() {
+    let partly = outlook(Role::new(DEFAULT, Budget(9), right(Verb::Write, "acme/open/*").grants));
+    for step in [Step::Take("acme", SHOP), Step::Revoke("acme", right(Verb::Write, "acme/*"))] {
+        let steps = [step];
+        assert_eq!(partly.kept_by_default(&steps), [right(Verb::Write, "acme/open/*")]);
+        assert_eq!(narrowed().kept_by_default(&steps), []);
+    }
+    assert_eq!(partly.kept_by_default(&[Step::Revoke(DEFAULT, right(Verb::Write, "acme/open/*"))]), []);
+}

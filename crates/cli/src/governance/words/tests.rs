@@ -26,14 +26,14 @@ fn a_name_cannot_pass_for_another_change() {
 fn only_a_run_of_new_clients_is_abbreviated() {
     let all = vec![client("shop"); 1_000];
     let told = |all: &[LedgerChange]| changes(all, &KeyNames::default(), &[]);
-    assert_eq!(told(&all), "1000 clients may write");
+    assert_eq!(told(&all), "1000 clients are registered");
     let mixed = [&all[..4], &[AccessChange::SetApprovals(1).into()], &all[..5]].concat();
     assert_eq!(
         told(&mixed),
-        "4 clients may write; one operator must approve each change; 5 clients may write"
+        "4 clients are registered; one operator must approve each change; 5 clients are registered"
     );
     let short = [&all[..3], &[AccessChange::SetApprovals(1).into()]].concat();
-    assert!(told(&short).ends_with("may write; one operator must approve each change"));
+    assert!(told(&short).ends_with("is registered; one operator must approve each change"));
     assert!(is_abbreviated(&mixed) && !is_abbreviated(&short));
     assert_eq!(told(&vec![AccessChange::FreezeClient(KEY).into(); 9]).matches("is frozen").count(), 9);
 }
@@ -53,4 +53,16 @@ fn the_state_of_a_key_names_the_block_and_the_time() {
         ends(50).starts_with("replaced in block 7 or earlier, ended 1970")
             && ends(51).contains(", ends 1970")
     );
+}
+
+#[test]
+fn a_role_is_abbreviated_only_if_exactly_the_new_clients_get_it() {
+    let new =
+        |id| AccessChange::AddClient(NamedKey { name: "till".to_owned(), key: PublicKey([id; 32]) }).into();
+    let give = |id| LedgerChange::GiveRole { role: "shop".to_owned(), client: PublicKey([id; 32]) };
+    let told = |holders: [u8; 4]| {
+        changes(&[[1, 2, 3, 4].map(new), holders.map(give)].concat(), &KeyNames::default(), &[])
+    };
+    assert_eq!(told([1, 2, 3, 4]), "4 clients are registered; each new client gets the role shop");
+    assert!(told([1, 2, 3, 9]).contains(&public_key_to_text(&PublicKey([9; 32]))));
 }

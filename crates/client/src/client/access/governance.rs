@@ -19,6 +19,7 @@ mod recent;
 mod request;
 mod seating;
 mod standing;
+mod thresholds;
 mod versions;
 
 pub use climb::{Hindrance, PATIENT_TRIES, Raised, Step, approve_steps, approving_keys, unapproved};

@@ -11,10 +11,11 @@ use crate::namespace::BlockState;
 use crate::registry::{approvals, person, persons, read_record, registry_mode};
 use quorate_state::tree::Changes;
 use quorate_types::mutants::{Mutant, mutant};
+use quorate_types::roles::PendingChanges;
 use quorate_types::rules::AccessRules;
 use quorate_types::{
-    AccessChange, KeyRecord, Lease, MemberSet, NamedKey, OperatorRecord, Pending, PendingAccess, PublicKey,
-    Refusal, RegistryMode, StateKey, ViewTimeouts,
+    AccessChange, KeyRecord, Lease, MemberSet, NamedKey, OperatorRecord, Pending, PublicKey, Refusal,
+    RegistryMode, StateKey, ViewTimeouts,
 };
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +23,7 @@ use std::sync::Arc;
 
 /// The state with the changes that one request has made so far. The ledger keeps these changes only
 /// if the whole request succeeds.
-pub(super) struct Draft<'s, 'b> {
+pub(in crate::governance) struct Draft<'s, 'b> {
     call: &'s GovernanceCall<'s>,
     rules: AccessRules,
     state: &'s BlockState<'b>,
@@ -41,7 +42,11 @@ pub(super) struct Draft<'s, 'b> {
 }
 
 impl<'s, 'b> Draft<'s, 'b> {
-    pub(super) fn new(call: &'s GovernanceCall<'s>, rules: AccessRules, state: &'s BlockState<'b>) -> Self {
+    pub(in crate::governance) fn new(
+        call: &'s GovernanceCall<'s>,
+        rules: AccessRules,
+        state: &'s BlockState<'b>,
+    ) -> Self {
         Self {
             call,
             rules,
@@ -82,6 +87,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         self.set(&StateKey::KeyRecord(key), Some(record.to_bytes()));
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn make(&mut self, change: &AccessChange) -> Result<(), Refusal> {
         match change {
             AccessChange::AddClient(client) => self.add_client(client),
@@ -113,12 +119,13 @@ impl<'s, 'b> Draft<'s, 'b> {
                 Ok(())
             }
             AccessChange::EndLease(name) => self.end_lease(name),
+            _ => unreachable!("every kind of change that the rules know is made here"),
         }
     }
 
     /// Returns the leaves that the request changes. Refuses the request if the ledger would have
     /// too few or too many operators.
-    pub(super) fn finish(mut self) -> Result<Changes, Refusal> {
+    pub(in crate::governance) fn finish(mut self) -> Result<Changes, Refusal> {
         if self.is_council_changed {
             self.check_operators()?;
         }
@@ -219,7 +226,7 @@ impl<'s, 'b> Draft<'s, 'b> {
         for person in self.left.iter().map(|key| self.person(*key)).collect::<BTreeSet<_>>() {
             for id in own_proposals(person, |key| self.state.get(key)) {
                 let key = StateKey::AccessProposal(id).to_bytes();
-                let pending = self.state.get(&key).map(|leaf| PendingAccess::without_changes(&leaf));
+                let pending = self.state.get(&key).map(|leaf| PendingChanges::without_changes(&leaf));
                 if pending.is_some_and(|pending| pending.is_ok_and(|pending| has_left(pending.proposer))) {
                     ended.insert(key, None);
                 }

@@ -134,7 +134,7 @@ impl Access {
         let operators: Vec<PublicKey> = genesis.operators.iter().map(|named| named.key).collect();
         Self {
             ledger: quorate_crypto::genesis_ledger_id(genesis),
-            version: 1,
+            version: genesis.rules,
             registry: genesis.registry,
             approvals: genesis.approvals.max(1),
             clients: genesis.clients.iter().map(|named| Client::new(named.key, true)).collect(),
@@ -413,6 +413,7 @@ impl Access {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn change(&mut self, change: &AccessChange, call: Call) -> bool {
         let is_valid = |named: &NamedKey| {
             (1..=64).contains(&named.name.len()) && !named.name.chars().any(char::is_control)
@@ -473,6 +474,7 @@ impl Access {
                 (1..=longest_ms / 2).contains(first_ms) && (SHORTEST_CAP_MS..=600_000).contains(longest_ms)
             }
             AccessChange::EndLease(name) => self.leases.remove(name),
+            _ => unreachable!("the reference knows every kind of change"),
         }
     }
 
@@ -529,7 +531,7 @@ impl Access {
         if operators != self.operators || settings != (self.approvals, self.registry) {
             return Some(format!("the state has the operators {operators:?} and the settings {settings:?}"));
         }
-        let waiting: BTreeSet<TransactionId> = state.change_proposals().map(|(id, _)| id).collect();
+        let waiting: BTreeSet<TransactionId> = state.access_proposals().map(|(id, _)| id).collect();
         let about_access =
             |(_, proposal): &(&TransactionId, &Proposal)| matches!(proposal.asked, Asked::Access(_));
         let model: BTreeSet<TransactionId> =

@@ -51,7 +51,7 @@ async fn the_templates_can_be_trusted_with_money() {
     std::fs::write(place.path("relay.wasm"), wat::parse_str(RELAY).unwrap()).unwrap();
     std::fs::write(place.path("count.wasm"), counter(1)).unwrap();
 
-    only_an_upgrade_lets_the_released_token_take_messages(&place.unpacked("rules-6", "contracts"));
+    only_an_upgrade_lets_the_released_token_take_messages(&place.unpacked("rules-6", "contracts")).await;
     std::fs::remove_dir_all(place.path("net")).unwrap();
     let net = place.testnet(&ONE_MEMBER);
     let mut market = Market::open(&net).await;
@@ -71,14 +71,15 @@ fn relayed(to: &str, message: &Value) -> String {
 }
 
 /// The stored ledger runs the released token as `tokens`, in which its client has 105 units.
-fn only_an_upgrade_lets_the_released_token_take_messages(net: &Net<'_>) {
+async fn only_an_upgrade_lets_the_released_token_take_messages(net: &Net<'_>) {
     net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
     let balance = || net.json(&["contract", "call", "tokens", r#"{"balance":{}}"#])["output"].clone();
     until("the ledger runs", || net.status().0);
     let only_export =
         r#"(module (memory (export "memory") 1) (func (export "call")) (func (export "receive")))"#;
-    std::fs::write(net.dir().join("export.wasm"), wat::parse_str(only_export).unwrap()).unwrap();
-    json(net, 1, "contract deploy export --wasm export.wasm");
+    // The command deploys nothing under the stored ledger's rules.
+    let (operator, wasm) = (connect(net, "operator").await, wat::parse_str(only_export).unwrap());
+    operator.contract("export").deploy(&wasm, Vec::new()).await.unwrap().committed().unwrap();
     text(net, 1, "rules raise");
     json(net, 1, "contract deploy relay --wasm ../relay.wasm");
     let key = public_key_to_text(&PublicKey([7; 32]));
@@ -258,12 +259,11 @@ impl Market {
                 name: format!("flooder{at}"),
                 key: flooder.public_key().unwrap(),
             })
-            .into()
         };
         let operator = connect(net, "operator").await;
         operator
             .access()
-            .propose_changes(flooders.iter().enumerate().map(add).collect())
+            .propose(flooders.iter().enumerate().map(add).collect())
             .await
             .unwrap()
             .committed()

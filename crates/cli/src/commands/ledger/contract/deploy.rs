@@ -57,8 +57,7 @@ impl Deploy {
             _ => Project::named(context.output, name)?.build()?.wasm,
         };
         wasm.warnings().for_each(|warning| context.output.note(warning));
-        let council = Council::meet_on_contracts(context).await?;
-        wasm.need_rules(council.settings.rules)?;
+        let council = Council::meet(context).await?;
         if *name == council.client.trust().genesis().app {
             return Err(refused(ContractRefusal::ReservedName));
         }
@@ -96,7 +95,7 @@ fn unfinished(error: Error, what: &str, fix: &str) -> Failure {
 }
 
 pub(super) async fn prune(context: &Context) -> Result {
-    let council = Council::meet_on_uploads(context).await?;
+    let council = Council::meet(context).await?;
     let parts = council
         .access()
         .prune_uploads()
@@ -131,7 +130,7 @@ pub(crate) enum Switch {
 impl Switch {
     pub(crate) async fn run(self, context: &Context) -> Result {
         let (Self::Pause { name, wait } | Self::Resume { name, wait }) = &self;
-        let council = Council::meet_on_contracts(&wait.onto(context)).await?;
+        let council = Council::meet(&wait.onto(context)).await?;
         let hash = existing(council.access(), name).await?.module.hash;
         let change = match self {
             Self::Pause { name, .. } => ContractChange::Pause { name },

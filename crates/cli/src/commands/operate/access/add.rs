@@ -6,21 +6,21 @@ use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::governance::council::{Council, proposed_already};
-use crate::governance::progress::{ACCESS_CHANGE, AccessChanged, AddedClients, More};
-use crate::governance::{Stage, words};
+use crate::governance::progress::{AddedClients, More};
+use crate::governance::words;
 use crate::key_names::KeyNames;
 use crate::lookalikes::look;
-use crate::names::word;
+use crate::names::{check_new, word};
 use crate::schema::Hash;
 use quorate_client::{Access, ClientKey, KeyRights};
 use quorate_crypto::public_key_to_text;
-use quorate_types::roles::LedgerChange;
+use quorate_types::roles::{DEFAULT, LedgerChange};
 use quorate_types::{AccessChange, ErrorCode, NamedKey, PublicKey, Refusal, TransactionId, rules};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An upper bound on the size of a transaction in bytes, excluding its list of changes.
 const TRANSACTION_OVERHEAD: usize = 256;
-/// How many bytes each new client adds to a transaction, excluding the client's name.
+/// How many bytes a new client, or the gift of a role, adds to a transaction, excluding the name.
 const CHANGE_OVERHEAD: usize = 35;
 /// The command checks whether the ledger already knows the keys of the new clients. With up to
 /// `FEW` new clients, it asks for a proof about each key. With more, it downloads the lists of all
@@ -30,8 +30,8 @@ const FEW: usize = 8;
 /// What the ledger knows about the key of a new client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Known {
-    /// The key belongs to a client, or did until that client replaced it.
-    Client { name: String, is_replaced: bool, is_frozen: bool },
+    /// The key belongs to a client, or did until that client replaced it. `first` identifies the client.
+    Client { name: String, first: PublicKey, is_replaced: bool, is_frozen: bool },
     /// A pending proposal would register the key. The field is the proposal's id.
     Proposed(TransactionId),
     /// No client can ever register the key. The text says why.
@@ -50,7 +50,12 @@ struct Sorted<'l> {
     waiting: Option<TransactionId>,
 }
 
-pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -> Result {
+pub(super) async fn run(context: &Context, list: &List, roles: &[String], allow_same_name: bool) -> Result {
+    roles.iter().try_for_each(|role| check_new(role))?;
+    // Every key has the role `default`.
+    let roles = &Vec::from_iter(BTreeSet::from_iter(
+        roles.iter().map(String::as_str).filter(|role| *role != DEFAULT),
+    ));
     list.notes().iter().for_each(|note| context.output.note(note));
     let council = Council::meet(context).await?;
     let waiting = council.waiting().await?;
@@ -64,6 +69,7 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
     if !allow_same_name {
         taken_names::check_clients(list, &sorted.new, &registered, &waiting)?;
     }
+    check_skipped(&council, list, &known, roles).await?;
     let (new, total) = (&sorted.new, list.clients.len());
     taken_names::warn_of_shared(context, new, council.operators.iter().map(|operator| &operator.name));
     let skipped = total - new.len();
@@ -75,6 +81,7 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
         replaced: names(&sorted.replaced),
         skipped_lines: list.skipped_lines(),
         proposals: Vec::new(),
+        warnings: Vec::new(),
     };
     if list.is_from_file() {
         for (clients, why) in [
@@ -88,32 +95,71 @@ pub(super) async fn run(context: &Context, list: &List, allow_same_name: bool) -
         }
     }
     if new.is_empty() {
-        return nothing_to_do(context, &council, &sorted, total, added);
+        return nothing_to_do(&council, &sorted, total, added);
     }
-    let chunks = chunks(new, council.client.max_transaction_bytes());
+    // All new clients get the same rights.
+    added.warnings = council.examine(&additions(&new[..1], roles)).await?.0;
+    let chunks = chunks(new, roles, council.client.max_transaction_bytes());
     let (mut last, mut proposals) = (None, Vec::new());
     let mut done_before = skipped;
     for some in &chunks {
-        let done = council.propose(additions(some)).await.map_err(|failure| match done_before > skipped {
-            true => unfinished(failure, done_before, total),
-            false => failure,
-        })?;
+        let done =
+            council.propose(additions(some, roles)).await.map_err(|failure| match done_before > skipped {
+                true => unfinished(failure, done_before, total),
+                false => failure,
+            })?;
         done_before += some.len();
         proposals.push(done.verified.id);
         last = Some(done);
     }
     let done = last.expect("there is at least one chunk");
     let text = if proposals.len() == 1 {
-        words::changes(&additions(new), &KeyNames::default(), &[])
+        words::changes(&additions(new, roles), &KeyNames::default(), &[])
     } else {
         added.proposals = proposals.iter().map(Hash::of).collect();
-        format!("{} clients may write", new.len())
+        let given = roles.iter().map(|role| format!("; {}", words::given_to_new(new.len(), role)));
+        format!("{} clients are registered{}", new.len(), given.collect::<String>())
     };
     council.report(&proposals, &done, &text, More::Clients(added)).await
 }
 
-fn additions(clients: &[NamedKey]) -> Vec<LedgerChange> {
-    clients.iter().map(|client| AccessChange::AddClient(client.clone()).into()).collect()
+fn additions(clients: &[NamedKey], roles: &[&str]) -> Vec<LedgerChange> {
+    let gifts = roles.iter().flat_map(|role| {
+        clients.iter().map(|client| LedgerChange::GiveRole { role: (*role).to_owned(), client: client.key })
+    });
+    clients.iter().map(|client| AccessChange::AddClient(client.clone()).into()).chain(gifts).collect()
+}
+
+/// Fails if a client of `list` that is registered already, and so is skipped, lacks one of `roles`.
+async fn check_skipped(
+    council: &Council,
+    list: &List,
+    known: &BTreeMap<PublicKey, Known>,
+    roles: &[&str],
+) -> Result {
+    let skipped = Vec::from_iter(list.clients.iter().filter_map(|client| match known.get(&client.key)? {
+        Known::Client { first, .. } => Some((client, first)),
+        _ => None,
+    }));
+    for role in roles.iter().filter(|_| !skipped.is_empty()) {
+        let holders =
+            BTreeSet::from_iter(council.access().holders(role).await?.iter().map(|holder| holder.key));
+        if let Some((client, _)) = skipped.iter().find(|(_, first)| !holders.contains(first)) {
+            return Err(Failure::new(ErrorCode::ChangeRefused)
+                .what(format!(
+                    "client {} is registered already, without the role {}",
+                    list.told(client),
+                    word(role)
+                ))
+                .why("--role concerns only new clients")
+                .fix(format!(
+                    "give it the role: quorate role give {} {}",
+                    shell_word(role.as_bytes()),
+                    public_key_to_text(&client.key)
+                )));
+        }
+    }
+    Ok(())
 }
 
 /// Extends `failure` to say that only `done` of the `total` clients were added or proposed.
@@ -145,7 +191,7 @@ fn sort<'l>(list: &'l List, known: &BTreeMap<PublicKey, Known>) -> Result<Sorted
                 continue;
             }
             // An open ledger can freeze a key that has no name.
-            Some(Known::Client { name, is_replaced, is_frozen })
+            Some(Known::Client { name, is_replaced, is_frozen, .. })
                 if look(name) == look(&client.name) || (name.is_empty() && *is_frozen) =>
             {
                 if *is_frozen {
@@ -176,13 +222,7 @@ fn sort<'l>(list: &'l List, known: &BTreeMap<PublicKey, Known>) -> Result<Sorted
 }
 
 /// Says why none of the `total` clients needs adding. `added` has the counts.
-fn nothing_to_do(
-    context: &Context,
-    council: &Council,
-    sorted: &Sorted<'_>,
-    total: usize,
-    added: AddedClients,
-) -> Result {
+fn nothing_to_do(council: &Council, sorted: &Sorted<'_>, total: usize, added: AddedClients) -> Result {
     if let Some(id) = sorted.waiting {
         let what = if total == 1 {
             "the client is proposed already"
@@ -201,21 +241,17 @@ fn nothing_to_do(
                     public_key_to_text(&client.key)
                 )));
         }
-        (1, _) if sorted.replaced.is_empty() => "the client may write already".to_owned(),
+        (1, _) if sorted.replaced.is_empty() => "the client is registered already".to_owned(),
         (1, _) => format!(
             "the client has replaced this key, and may write with its newer one: quorate client show {}",
             shell_word(sorted.replaced[0].name.as_bytes())
         ),
-        (_, []) => "all these clients may write already".to_owned(),
+        (_, []) => "all these clients are registered already".to_owned(),
         (_, frozen) => {
             format!("all these clients are registered already; frozen: {} of {total}", frozen.len())
         }
     };
-    let height = council.settings.height;
-    let progress = Stage::From(height + 1).progress(&text, height, council.settings.approvals);
-    let document =
-        ACCESS_CHANGE.of(&AccessChanged { proposal: None, progress, more: Some(More::Clients(added)) });
-    context.output.data(&document, || text);
+    council.report_done(&text, More::Clients(added));
     Ok(())
 }
 
@@ -277,7 +313,8 @@ fn by_rights(rights: &KeyRights, newest: &KeyRights) -> Option<Known> {
     let is_frozen = record.is_some_and(|record| record.frozen && !record.removed);
     if newest.client.is_some() || is_frozen {
         let name = newest.client.clone().unwrap_or_default();
-        return Some(Known::Client { name, is_replaced: rights.key != newest.key, is_frozen });
+        let first = record.map_or(rights.key, |record| record.first);
+        return Some(Known::Client { name, first, is_replaced: rights.key != newest.key, is_frozen });
     }
     if rights.operator.is_some() {
         return Some(Known::Never(is_of_operator(rights.name().unwrap_or_default())));
@@ -296,14 +333,15 @@ fn by_rights(rights: &KeyRights, newest: &KeyRights) -> Option<Known> {
     rights.operator_record.is_some().then(|| Known::Never(format!("it was the key of operator {name}")))
 }
 
-/// Splits `clients` into chunks that each fit into one transaction. `most` is the ledger's maximum
+/// Splits `clients` into chunks that each fit into one transaction, with their `roles`. `most` is the ledger's maximum
 /// transaction size in bytes.
-fn chunks(clients: &[NamedKey], most: usize) -> Vec<&[NamedKey]> {
+fn chunks<'c>(clients: &'c [NamedKey], roles: &[&str], most: usize) -> Vec<&'c [NamedKey]> {
+    let gifts: usize = roles.iter().map(|role| role.len() + CHANGE_OVERHEAD).sum();
     let rules = rules::newest().access.expect("the newest rules allow changes of clients");
     let (mut chunks, mut begin, mut bytes) = (Vec::new(), 0, TRANSACTION_OVERHEAD);
     for (at, client) in clients.iter().enumerate() {
-        let size = client.name.len() + CHANGE_OVERHEAD;
-        if at > begin && (bytes + size > most || at - begin == rules.max_changes) {
+        let size = client.name.len() + CHANGE_OVERHEAD + gifts;
+        if at > begin && (bytes + size > most || (at - begin + 1) * (1 + roles.len()) > rules.max_changes) {
             chunks.push(&clients[begin..at]);
             (begin, bytes) = (at, TRANSACTION_OVERHEAD);
         }

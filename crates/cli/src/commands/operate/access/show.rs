@@ -123,7 +123,7 @@ pub(super) async fn operators(context: &Context) -> Result {
     operators.sort_by_cached_key(|operator| look(&operator.name));
     let mut proposals = match proven {
         Some(access) => pending(context, &client, access).await?,
-        None => access.change_proposals().await?.into_iter().map(Proposal::from).collect(),
+        None => access.proposals().await?.into_iter().map(Proposal::from).collect(),
     };
     let is_other = |proposal: &Proposal| !matches!(proposal.matter, Matter::Access(_));
     proposals.sort_by_key(is_other);

@@ -22,7 +22,7 @@ fn removals(role: &str, grants: Vec<Grant>) -> Vec<LedgerChange> {
 }
 
 pub(super) async fn allow(context: &Context, role: &str, verb: &str, scope: Scope) -> Result {
-    let council = Council::meet_on_roles(context).await?;
+    let council = Council::meet(context).await?;
     let right = scope.right(verb, &council.client.trust().genesis().app)?;
     let add = |grant| LedgerChange::AddGrant { role: role.to_owned(), grant };
     council.decide_on_roles(right.grants.into_iter().map(add).collect()).await
@@ -34,7 +34,7 @@ pub(super) async fn revoke(
     (verb, scope): (&str, Scope),
     keep_wider: bool,
 ) -> Result {
-    let council = Council::meet_on_roles(context).await?;
+    let council = Council::meet(context).await?;
     let right = scope.right(verb, &council.client.trust().genesis().app)?;
     let grants = council.access().role(role).await?.grants;
     let (removed, kept): (Vec<_>, Vec<_>) =
@@ -72,7 +72,7 @@ pub(super) async fn revoke_all(context: &Context, role: &str, scope: &Scope) -> 
         )
         .fix("leave them out, or name one right, such as: write 'PREFIX*'"));
     }
-    let council = Council::meet_on_roles(context).await?;
+    let council = Council::meet(context).await?;
     let grants = council.access().role(role).await?.grants;
     if grants.is_empty() {
         return Err(Failure::new(ErrorCode::ChangeRefused)
@@ -90,7 +90,7 @@ pub(super) async fn give_or_take(context: &Context, holders: &Holders, gives: bo
             .why(RoleRefusal::DefaultRole.to_string())
             .fix(show(role)));
     }
-    let council = Council::meet_on_roles(context).await?;
+    let council = Council::meet(context).await?;
     let (mut seen, mut changes) = (BTreeSet::new(), Vec::new());
     for text in &holders.clients {
         let client = keys::client_or_operator(context, council.access(), &council.operators, text).await?;
@@ -104,8 +104,5 @@ pub(super) async fn give_or_take(context: &Context, holders: &Holders, gives: bo
 }
 
 pub(super) async fn budget(context: &Context, role: String, budget: Budget) -> Result {
-    Council::meet_on_roles(context)
-        .await?
-        .decide_on_roles(vec![LedgerChange::SetBudget { role, budget }])
-        .await
+    Council::meet(context).await?.decide_on_roles(vec![LedgerChange::SetBudget { role, budget }]).await
 }

@@ -14,8 +14,8 @@ fn lacks_ready(result: &Result<Outcome>) -> bool {
 }
 
 impl Access<'_> {
-    /// Proposes `change` as an operator, after [`Access::check_quorum`]. To keep the number of faults, copy it
-    /// from the membership of [`Access::current`]. The outcome is as for [`Access::propose`].
+    /// Proposes `change` as an operator, after [`Access::check_quorum`]. Take its f from the membership of
+    /// [`Access::current`]: [`Seating::faults_with_newcomer`] for an addition, and else the present one. The outcome is as for [`Access::propose`].
     ///
     /// # Errors
     /// If the change would stop the ledger, lose history or swap a pair, or its new node is not ready.
@@ -28,11 +28,12 @@ impl Access<'_> {
     /// Approves the change of members `id` as an operator. Read it first: [`Access::member_proposal`].
     ///
     /// # Errors
-    /// If no such proposal waits. The last approval also fails as [`Access::propose_members`] does.
+    /// If no such proposal waits, or [`Access::check_faults`] fails. The last approval also fails as [`Access::propose_members`] does.
     pub async fn approve_members(&self, id: TransactionId, ready: &ReadyFrom) -> Result<Outcome> {
         let access = self.current().await?;
         let pending = access.member_proposal(id).await?.ok_or(ChangeError::NoSuchProposal(id))?;
         let (known, rights) = (access.membership().await?, access.rights_of(&pending.approvals).await?);
+        access.check_faults(&known, id, &pending.change).await?;
         let person_of = |key: &PublicKey| {
             let rights = rights.iter().find(|rights| rights.key == *key && rights.operator.is_some())?;
             Some(rights.operator_record.as_ref().map_or(*key, |record| record.person))

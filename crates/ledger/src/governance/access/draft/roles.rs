@@ -12,7 +12,8 @@ use std::sync::Arc;
 
 impl Draft<'_, '_> {
     /// Makes `change`, whose kind the active rules must know.
-    pub(in crate::governance::access) fn change(&mut self, change: &LedgerChange) -> Result<(), Refused> {
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub(in crate::governance) fn change(&mut self, change: &LedgerChange) -> Result<(), Refused> {
         match change {
             LedgerChange::Access(change) => self.make(change)?,
             LedgerChange::AddApplication(name) => self.add_application(name)?,

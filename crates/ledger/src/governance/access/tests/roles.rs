@@ -292,8 +292,7 @@ fn a_late_approval_restores_no_other_right() {
     let propose = |council: &mut Council, change| council.ask(10, LedgerChange::to_payload(&[change])).0;
     let late = propose(&mut council, add(DEFAULT, Grant::READ_EVERYTHING));
     let revocation = propose(&mut council, remove(DEFAULT, Grant::EVERYTHING));
-    let counts = |state: &crate::State| (state.change_proposals().count(), state.access_proposals().count());
-    assert_eq!(counts(&council.machine().state()), (2, 0));
+    assert_eq!(council.machine().state().access_proposals().count(), 2);
     assert!(council.writes(1));
     assert_eq!((council.approve(11, revocation), council.approve(11, late)), (Ok(()), Ok(())));
     assert_eq!(council.kv(1, [get("k"), put("k", "v")]), denied(1));

@@ -285,6 +285,7 @@ impl From<LedgerChange> for Change {
 }
 
 impl From<AccessChange> for Change {
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn from(change: AccessChange) -> Self {
         let of = |kind, key: PublicKey| Self { kind, key: Some(hex::encode(key.0)), ..Self::default() };
         let named =
@@ -312,6 +313,7 @@ impl From<AccessChange> for Change {
             AccessChange::EndLease(name) => {
                 Self { kind: "end-lease", name: Some(name.into()), ..Self::default() }
             }
+            _ => Self { kind: "unknown", ..Self::default() },
         }
     }
 }

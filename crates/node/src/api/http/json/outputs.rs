@@ -2,8 +2,6 @@
 
 use super::leases::Lease;
 use quorate_api::json::{Bytes, fail_text, revision};
-use quorate_types::contracts::ContractRefusal;
-use quorate_types::roles::RoleRefusal;
 use quorate_types::{
     ErrorCode, FailReason, OperationOutput, Operations, Refusal, TransactionResult, governance, operation,
 };
@@ -114,8 +112,6 @@ impl Decoded {
 fn refusal(app: &str, output: &[u8]) -> Option<String> {
     let code = *output.first()?;
     let known = Refusal::from_code(code).map(|known| known.to_string());
-    let known = known.or_else(|| Some(RoleRefusal::from_code(code)?.to_string()));
-    let known = known.or_else(|| Some(ContractRefusal::from_code(code)?.to_string()));
     Some(
         known
             .filter(|_| app == governance::APP)
@@ -165,7 +161,8 @@ mod tests {
         assert_eq!(tokens.output, Some(Bytes::Text("too few tokens".to_owned())));
         let why = refused(governance::APP, &[Refusal::NotAnOperator.code()]).why.unwrap();
         assert!(why.ends_with(": the sender is not an operator"), "{why}");
-        let why = refused(governance::APP, &[RoleRefusal::RoleNotHeld.code()]).why.unwrap();
+        let why =
+            refused(governance::APP, &[quorate_types::roles::RoleRefusal::RoleNotHeld.code()]).why.unwrap();
         assert!(why.ends_with(": the client does not have this role"), "{why}");
     }
 

@@ -1,7 +1,6 @@
 use super::*;
 use quorate_types::{
-    AccessRequest, LedgerId, LedgerTime, Number, SessionId, Signature, SignedTransaction, Transaction,
-    governance,
+    LedgerId, LedgerTime, Number, SessionId, Signature, SignedTransaction, Transaction, governance,
 };
 
 fn client(number: u16) -> NamedKey {
@@ -13,11 +12,12 @@ fn client(number: u16) -> NamedKey {
 #[test]
 fn every_part_fits_into_one_transaction() {
     let clients: Vec<NamedKey> = (0..2_500).map(client).collect();
-    for most in [512, 4_096, 262_144] {
-        let parts = chunks(&clients, most);
+    let (none, two): (&[&str], &[&str]) = (&[], &["shop", "auditor"]);
+    for (most, roles) in [(512, none), (4_096, none), (262_144, none), (512, two), (262_144, two)] {
+        let parts = chunks(&clients, roles, most);
         assert_eq!(parts.concat(), clients);
         for part in parts {
-            let changes: Vec<_> = part.iter().cloned().map(AccessChange::AddClient).collect();
+            let changes = additions(part, roles);
             assert!(changes.len() <= 1_024);
             let transaction = Transaction {
                 ledger: LedgerId([0; 32]),
@@ -26,7 +26,7 @@ fn every_part_fits_into_one_transaction() {
                 number: Number::new(0),
                 valid_until: LedgerTime(0),
                 app: governance::APP.to_owned(),
-                payload: AccessRequest::Propose { changes }.to_payload(),
+                payload: LedgerChange::to_payload(&changes),
             };
             let signed = SignedTransaction { transaction, signature: Signature([0; 64]) };
             let size = signed.transaction.signed_bytes().len() + signed.signature.0.len();
@@ -39,7 +39,12 @@ fn every_part_fits_into_one_transaction() {
 fn a_command_that_is_repeated_goes_on_with_the_rest() {
     let clients: Vec<NamedKey> = (0..4).map(client).collect();
     let (id, list) = (TransactionId([1; 32]), List::of(clients.clone()));
-    let client = |name: &str| Known::Client { name: name.to_owned(), is_replaced: false, is_frozen: false };
+    let client = |name: &str| Known::Client {
+        name: name.to_owned(),
+        first: clients[0].key,
+        is_replaced: false,
+        is_frozen: false,
+    };
     let known = BTreeMap::from([
         (clients[0].key, client(&clients[0].name.to_uppercase())),
         (clients[2].key, Known::Proposed(id)),
