@@ -1,5 +1,6 @@
 //! Tests that the data of every release opens, and that this program works beside the previous release.
 
+mod genesis_vector;
 mod migration;
 mod old_copies;
 mod older_peers;

@@ -49,6 +49,9 @@
 # The archive in release-0.2 is a pair from commit 242e14db. The one in release-0.4 is from commit 5399887c, and
 # has a held raise, a receipt and a sealed value. They are made as the one in format-3 is.
 #
+# The archive in genesis-3 fixes what a genesis of format 3 and its changes compute. It is from the commit "Store a
+# ledger with a genesis of format 3", and is made as the one in format-3 is.
+#
 # given-up/given-up is from `quorate node give-up --dir node0 --up-to 17` on format-1/pruned.
 # crates/storage/src/blocks/absence.rs opens it.
 #
@@ -299,6 +302,25 @@ if [ "$1" = release-0.4 ]; then
   for number in $(seq 12); do q kv put "key/$number" "$number"; done
   q --key keys/operator.pem rules propose
   pack held
+  exit
+fi
+
+# A private ledger whose roles are in its genesis. The testnet only supplies the settings and the supervisor's file.
+if [ "$1" = genesis-3 ]; then
+  cd "$work"
+  q testnet new founded -n 1 --allow-crash-only --operators 2 --address 127.77.246.3 --base-port 18590
+  cd founded
+  rm -r genesis.toml node0/data node0/*.pem
+  q key new --role replica --out node0
+  public() { "$quorate" -q -o json key show "keys/$1.pem" | python3 -c 'import json, sys; print(json.load(sys.stdin)["public"])'; }
+  q genesis new --name founded --plain --allow-crash-only --member node0/member.toml@127.77.246.3:18590 \
+    --client "client=$(public client)" --operator "first=$(public operator)" --operator "second=$(public operator2)"
+  q node init --dir node0
+  q testnet up --detach --only 0
+  until_true q --key keys/client.pem block show 1
+  q --key keys/client.pem kv put price 3
+  q --key keys/client.pem topic append journal first-entry
+  pack founded
   exit
 fi
 

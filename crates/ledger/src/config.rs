@@ -1,6 +1,7 @@
 //! The part of the genesis that execution needs.
 
 use crate::error::LedgerError;
+use crate::reopen::has_opening;
 use quorate_crypto::{genesis_ledger_id, members_hash, merkle_root, null_batch_digest};
 use quorate_types::{Digest, Epoch, Genesis, Header, LedgerId, LedgerTime, Parameters, RegistryMode, Seq};
 
@@ -15,6 +16,8 @@ pub(crate) struct LedgerConfig {
     pub(crate) allow_crash_only: bool,
     /// Whether two members are a pair (P1).
     pub(crate) standby: bool,
+    /// Whether block 1 waits for no transaction (M9). A reopened ledger has no block 1.
+    pub(crate) makes_block_1: bool,
     pub(crate) parameters: Parameters,
     pub(crate) registry: RegistryMode,
     /// The name of the ledger's application.
@@ -30,7 +33,8 @@ impl LedgerConfig {
             members_hash: members_hash(&genesis.members_of_epoch_0(ledger)?),
             approvals: genesis.approvals,
             allow_crash_only: genesis.allow_crash_only,
-            standby: genesis.standby(),
+            standby: genesis.standby,
+            makes_block_1: genesis.makes_block_1() && !has_opening(genesis),
             parameters: genesis.parameters.clone(),
             registry: genesis.registry,
             application: genesis.app.clone(),

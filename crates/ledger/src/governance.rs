@@ -10,10 +10,12 @@
 //! [`crate::registry`] reads the result: who may send transactions, and which settings apply.
 //! [`decisions`] refuses a proposal that a later decision has overtaken.
 //! [`code`] stores and prunes the parts of modules, and checks a module for the last approval.
+//! [`founding`] makes the changes that a genesis has.
 
 mod access;
 mod code;
 mod decisions;
+pub(crate) mod founding;
 pub(crate) mod members;
 mod raise;
 

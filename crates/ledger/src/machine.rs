@@ -58,8 +58,8 @@ impl Machine {
     /// Creates a machine in the genesis state, that is, after block 0. The state stays in memory.
     ///
     /// # Errors
-    /// If the genesis is invalid, or `program` does not have the application that the genesis
-    /// names.
+    /// If the genesis is invalid, or `program` does not have the application or the rules that the
+    /// genesis names.
     pub fn genesis(genesis: &Genesis, program: impl Into<Program>) -> Result<Self, LedgerError> {
         Self::genesis_in(genesis, program, &Tree::default())
     }
@@ -76,8 +76,9 @@ impl Machine {
     ) -> Result<Self, LedgerError> {
         let config = Arc::new(LedgerConfig::new(genesis)?);
         let program = program.into().choose(genesis)?;
-        let tree = empty.changed(&genesis_leaves(genesis))?;
+        let tree = empty.changed(&genesis_leaves(genesis, &config)?)?;
         let state = State::new(config.clone(), &config.genesis_header(genesis.created, tree.root()), tree)?;
+        program.rules_in(state.leaves())?;
         Self::at(config, program, state)
     }
 
@@ -341,6 +342,7 @@ impl Machine {
         Ok(Arc::new(ExecutedBlock {
             sealed: Arc::new(sealed),
             own_changes,
+            roles: self.state.read().roles.clone(),
             panics,
             oversized_leaf,
             contract_calls,
@@ -422,8 +424,8 @@ fn stored_state(
 }
 
 /// Determines whether `state` needs more blocks even if no client sends a transaction (K6). Blocks
-/// are needed if an epoch is about to end, if a replaced key has to expire, or if the application
-/// asks for a block.
+/// are needed if block 1 is due (M9), if an epoch is about to end, if a replaced key has to expire, or
+/// if the application asks for a block.
 fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<PendingWork> {
     let unchanged = BlockState::new(state.leaves(), &state.tree);
     let closing = epochs.closes.filter(|last| *last > state.height()).map(|_| state.time());
@@ -437,7 +439,9 @@ fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<
         panics::catch(|| application.obligation(state.time(), &namespace)).unwrap_or(None)
     });
     let key_end = next_key_end(state.leaves()).filter(|_| !mutant(Mutant::EndKeysWithoutBlock));
-    let obligation = obligations.chain(closing).chain(key_end).min();
+    // Block 1 is due even if the clock that wrote the genesis was ahead.
+    let first = (state.config.makes_block_1 && state.height() == Seq::ZERO).then_some(LedgerTime(0));
+    let obligation = obligations.chain(closing).chain(key_end).chain(first).min();
     unchanged.into_changes().map(|_| PendingWork { obligation, closes: epochs.closes })
 }
 

@@ -69,7 +69,7 @@ pub(crate) fn genesis() -> Genesis {
         },
         clients: (1..10).map(named).collect(),
         operators: vec![named(10)],
-        ..Genesis::new("test", LedgerTime(CREATED), (0..4).map(member).collect())
+        ..Genesis::new("test", LedgerTime(CREATED), (0..4).map(member).collect()).with_first_rules()
     }
 }
 

@@ -4,8 +4,9 @@
 //! the TOML file do not affect the id.
 
 use quorate_crypto::{public_key_from_text, public_key_to_text};
-use quorate_types::limits::{GENESIS_FORMAT, STANDBY_GENESIS_FORMAT};
-use quorate_types::{Genesis, GenesisMember, LedgerTime, NamedKey, Parameters, RegistryMode};
+use quorate_types::{
+    Genesis, GenesisFormat, GenesisMember, LedgerTime, NamedKey, Parameters, RegistryMode, rules,
+};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -48,15 +49,62 @@ struct LedgerSection {
     name: String,
     created: String,
     format: u32,
+    /// Only in format 3, which needs it.
+    rules: Option<u32>,
     app: String,
     /// How many faulty members the ledger tolerates. Defaults to the maximum, which is (n − 1) / 3
     /// for n members.
     faults: Option<u16>,
     #[serde(default)]
     allow_crash_only: bool,
-    /// Left out if false, since earlier programs refuse the key.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     standby: bool,
+    /// In hex. Only in format 3.
+    changes: Option<String>,
+}
+
+impl LedgerSection {
+    /// The format, and the rules with which the ledger begins.
+    fn beginning(&self) -> Result<(GenesisFormat, u32), GenesisFileError> {
+        let wrong = |key, why: String| Err(GenesisFileError::Value { key, why });
+        let number = self.format;
+        if number > GenesisFormat::NEWEST {
+            return Err(too_new(number));
+        }
+        if number == GenesisFormat::V3.number(self.standby) {
+            return match self.rules {
+                Some(rules) => Ok((GenesisFormat::V3, rules)),
+                None => wrong("ledger.rules", format!("is missing, but format {number} needs it")),
+            };
+        }
+        if self.rules.is_some() || self.changes.is_some() {
+            return wrong("ledger.format", format!("{number} is not 3, which rules and changes need"));
+        }
+        match (GenesisFormat::V1.number(self.standby), self.standby) {
+            (needed, _) if needed == number => Ok((GenesisFormat::V1, rules::FIRST)),
+            (needed, true) => {
+                wrong("ledger.format", format!("{number} is not {needed}, which standby = true needs"))
+            }
+            (needed, false) => {
+                wrong("ledger.format", format!("{number} is not {needed}, the format without standby = true"))
+            }
+        }
+    }
+
+    fn changes(&self) -> Result<Vec<u8>, GenesisFileError> {
+        let digits = self.changes.as_deref().unwrap_or_default();
+        let bytes = hex::decode(digits).ok().filter(|_| !digits.contains(char::is_uppercase));
+        bytes.ok_or_else(|| GenesisFileError::Value {
+            key: "ledger.changes",
+            why: "is not pairs of the digits 0-9 and a-f: get an unchanged copy of the genesis".to_owned(),
+        })
+    }
+}
+
+fn too_new(format: u32) -> GenesisFileError {
+    let why =
+        format!("{format} is newer than this program knows ({}): use a newer version", GenesisFormat::NEWEST);
+    GenesisFileError::Value { key: "ledger.format", why }
 }
 
 /// The only part of a genesis file that every format has.
@@ -232,32 +280,13 @@ pub fn time_text(time: LedgerTime) -> String {
 /// If the text is not TOML, has an unknown key or has a malformed value. TOML errors name the line
 /// and the column.
 pub fn parse(text: &str) -> Result<Genesis, GenesisFileError> {
-    let wrong_format = |why| GenesisFileError::Value { key: "ledger.format", why };
-    let is_newer = |format| format > STANDBY_GENESIS_FORMAT;
-    let too_new = |format| {
-        wrong_format(format!(
-            "{format} is newer than this program knows ({STANDBY_GENESIS_FORMAT}): use a newer version"
-        ))
-    };
     // A newer format may have keys that this program does not know, and they are not the cause.
     let file: File = toml::from_str(text).map_err(|error| match toml::from_str(text) {
-        Ok(Versioned { ledger }) if is_newer(ledger.format) => too_new(ledger.format),
+        Ok(Versioned { ledger }) if ledger.format > GenesisFormat::NEWEST => too_new(ledger.format),
         _ => error.into(),
     })?;
-    match (file.ledger.format, file.ledger.standby) {
-        (GENESIS_FORMAT, false) | (STANDBY_GENESIS_FORMAT, true) => {}
-        (format, _) if is_newer(format) => return Err(too_new(format)),
-        (format, true) => {
-            return Err(wrong_format(format!(
-                "{format} is not {STANDBY_GENESIS_FORMAT}, which standby = true needs"
-            )));
-        }
-        (format, false) => {
-            return Err(wrong_format(format!(
-                "{format} is not {GENESIS_FORMAT}, the format without standby = true"
-            )));
-        }
-    }
+    let (format, rules) = file.ledger.beginning()?;
+    let changes = file.ledger.changes()?;
     let registry = RegistryMode::from_name(&file.registry.mode).ok_or_else(|| {
         let why = format!("{:?} is not \"closed\", \"open\" or \"private\"", file.registry.mode);
         GenesisFileError::Value { key: "registry.mode", why }
@@ -272,24 +301,27 @@ pub fn parse(text: &str) -> Result<Genesis, GenesisFileError> {
                 transport: key("member.transport", &member.transport)?,
                 peer: member.peer.clone(),
                 api: member.api.clone(),
-                standby: file.ledger.standby,
             })
         })
         .collect::<Result<Vec<_>, GenesisFileError>>()?;
     let n = u16::try_from(members.len()).unwrap_or(u16::MAX);
     let strong = quorate_types::Quorums::new(n).map_or(1, |quorums| quorums.strong());
     Ok(Genesis {
+        format,
+        rules,
         name: file.ledger.name,
         created: time(&file.ledger.created)?,
         app: file.ledger.app,
         faults: file.ledger.faults.unwrap_or(n.saturating_sub(1) / 3),
         allow_crash_only: file.ledger.allow_crash_only,
+        standby: file.ledger.standby,
         parameters: file.params.parameters()?,
         members,
         clients: keys("client.key", &file.client)?,
         operators: keys("operator.key", &file.operator)?,
         approvals: file.governance.map_or(u16::try_from(strong).unwrap_or(1), |section| section.approvals),
         registry,
+        changes,
     })
 }
 
@@ -307,11 +339,13 @@ pub fn print(genesis: &Genesis) -> String {
         ledger: LedgerSection {
             name: genesis.name.clone(),
             created: time_text(genesis.created),
-            format: genesis.format(),
+            format: genesis.format.number(genesis.standby),
+            rules: (genesis.format != GenesisFormat::V1).then_some(genesis.rules),
             app: genesis.app.clone(),
             faults: Some(genesis.faults),
             allow_crash_only: genesis.allow_crash_only,
-            standby: genesis.standby(),
+            standby: genesis.standby,
+            changes: (!genesis.changes.is_empty()).then(|| hex::encode(&genesis.changes)),
         },
         params: ParamsSection::of(&genesis.parameters),
         member: genesis

@@ -196,7 +196,7 @@ impl TrustRoot {
         }
         self.check_certificate(certificate)?;
         let members = next.members(self.ledger, known.next()).map_err(|_| HandoverError::OtherMembers)?;
-        let members = members.with_standby(self.genesis().standby()).opened_with(certificate.clone());
+        let members = members.with_standby(self.genesis().standby).opened_with(certificate.clone());
         let hash = members_hash(&members);
         if hash != header.members_hash || next.after != header.height {
             return Err(HandoverError::OtherMembers);

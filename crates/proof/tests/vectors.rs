@@ -348,9 +348,12 @@ fn genesis() -> Genesis {
         transport: key(id + 20).public_key(),
         peer: format!("192.0.2.{id}:7237"),
         api: format!("192.0.2.{id}:7238"),
-        standby: false,
     };
     Genesis {
+        format: quorate_types::GenesisFormat::V1,
+        rules: quorate_types::rules::FIRST,
+        standby: false,
+        changes: Vec::new(),
         name: "example".to_owned(),
         created: LedgerTime(1_700_000_000_123),
         app: "kv".to_owned(),

@@ -305,7 +305,7 @@ impl Clients {
 
 /// Picks a random member as the gateway. Where machines come and go, it is one that runs.
 fn gateway(cluster: &mut Cluster) -> ReplicaId {
-    if cluster.genesis.standby() {
+    if cluster.genesis.standby {
         let up: Vec<ReplicaId> = cluster.instances().filter(|machine| cluster.is_up(*machine)).collect();
         return up.get(cluster.random.index(up.len())).copied().unwrap_or(ReplicaId::new(0));
     }

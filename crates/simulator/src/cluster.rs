@@ -170,6 +170,9 @@ pub struct Cluster {
     /// Whether each receiver verifies messages itself and remembers valid signatures in `cache`, as
     /// nodes do. If false, all receivers of a message share the result of the first check.
     remembers: bool,
+    /// The gateways that check rights (A20) from their next start on. By default none does, so that workloads
+    /// reach the check at execution.
+    pub checking_rights: Vec<ReplicaId>,
     pub checkers: Checkers,
     /// Answers to clients, oldest first. Each has the token that [`Self::submit`] returned.
     pub answers: VecDeque<(u64, Answer)>,
@@ -214,6 +217,7 @@ impl Cluster {
             checkers: Checkers::new(&members, &genesis),
             nodes: ReplicaId::all(setup.n).map(Node::new).collect(),
             twins: Vec::new(),
+            checking_rights: Vec::new(),
             script: None,
             genesis,
             caps,
@@ -319,7 +323,7 @@ impl Cluster {
         let node = &mut self.nodes[member.index()];
         let outbox = match node.start(&self.genesis, *self.members.ledger(), me, now) {
             // The machine has left, or waits to join.
-            Err(_) if node.is_outside && self.genesis.standby() => return Ok(()),
+            Err(_) if node.is_outside && self.genesis.standby => return Ok(()),
             started => started?,
         };
         node.crash_history = node.crash_history.after_start();
@@ -329,7 +333,10 @@ impl Cluster {
         if let Some(why) = node.set_aside.take().filter(|_| !node.heals) {
             self.checkers.unreadable(member, &why);
         }
-        if let Some(process) = &node.process {
+        if let Some(process) = &mut node.process {
+            if !self.checking_rights.contains(&member) {
+                process.host.ignore_rights();
+            }
             self.checkers.agreement.restarted(member, &process.blocks);
             self.checkers.epoch(&process.members);
             if let Some(adversary) = self.adversaries.get_mut(&member) {

@@ -17,7 +17,7 @@ use quorate_types::{
 };
 
 /// The first rules version in which clients and operators can be changed.
-const RULES: u32 = 3;
+pub(crate) const RULES: u32 = 3;
 /// The first rules version with roles and budgets.
 pub(crate) const ROLES_RULES: u32 = 4;
 /// The first rules version with contracts.

@@ -247,7 +247,7 @@ impl Node {
         let (log, OpenedLedger { blocks, state, machine, .. }, Resumed { members, recovered }) =
             self.open_stores(genesis, ledger, &mut handovers)?;
         let seated = self.keys.iter().find_map(|key| Some((members.by_vote_key(&key.public_key())?, key)));
-        let seated = seated.filter(|(seat, _)| *seat == me || genesis.standby());
+        let seated = seated.filter(|(seat, _)| *seat == me || genesis.standby);
         self.is_outside = seated.is_none();
         let (seat, signer) =
             seated.map(|(seat, key)| (seat, key.clone())).ok_or("the replica is no longer a member")?;
@@ -318,7 +318,6 @@ impl Node {
             .start((&mut watched, &mut found.records), &TestVerifier, note)
             .map_err(refused("ledger"))?;
         watched.mark_synced().map_err(refused("log"))?;
-        log.use_quick_checksums();
         opened.blocks.use_quick_checksums();
         if let Opened::Damaged(why) = &opened.opened {
             self.set_aside = Some(why.clone());

@@ -40,6 +40,14 @@ pub fn run_draw(seed: u64, draw: &Draw) -> Result<Report, Box<Failure>> {
     Run::new(seed, draw).all(&mut |_| {})
 }
 
+/// From here on, every eighth seed begins with a genesis of format 3. Tests pin what lower seeds do.
+pub const FOUNDED_FROM: u64 = 1_000_000_000;
+
+/// The rules that the genesis of `seed` names, if it has format 3. Runs that need later rules raise them.
+pub fn founding_rules(seed: u64) -> Option<u32> {
+    (seed >= FOUNDED_FROM && seed % 8 == 7).then_some(crate::council::RULES)
+}
+
 /// A run in progress.
 pub(crate) struct Run<'d> {
     pub(crate) cluster: Cluster,
@@ -66,7 +74,8 @@ impl<'d> Run<'d> {
     }
 
     fn of(seed: u64, draw: &'d Draw, members: Setup) -> Self {
-        let setup = Setup { parameters: draw.parameters.clone(), clients: draw.workload.clients, ..members };
+        let (parameters, rules) = (draw.parameters.clone(), founding_rules(seed));
+        let setup = Setup { parameters, rules, clients: draw.workload.clients, ..members };
         let _ = quorate_types::probes::take();
         let report = Report {
             seed,

@@ -2,6 +2,8 @@
 
 mod attack;
 mod damage;
+mod first_block;
+mod gateways;
 mod greedy;
 mod known_failures;
 mod liveness;

@@ -307,9 +307,12 @@ fn one_member_makes_no_agreement() -> bool {
         transport: key(id + 4).public_key(),
         peer: format!("127.0.0.1:{id}"),
         api: String::new(),
-        standby: false,
     };
     let trust = TrustRoot::from_genesis(Genesis {
+        format: quorate_types::GenesisFormat::V1,
+        rules: quorate_types::rules::FIRST,
+        standby: false,
+        changes: Vec::new(),
         name: "lists".to_owned(),
         created: LedgerTime(1),
         app: "kv".to_owned(),

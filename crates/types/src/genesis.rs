@@ -5,11 +5,13 @@ use crate::access::ViewTimeouts;
 use crate::bytes::{LedgerId, PublicKey};
 use crate::governance;
 use crate::ids::Epoch;
-use crate::layout::Writer;
+use crate::layout::{LayoutError, Writer};
 use crate::limits;
 use crate::members::{Member, Members};
 use crate::mutants::{Mutant, mutant};
 use crate::quorum::QuorumError;
+use crate::roles::LedgerChange;
+use crate::rules;
 use crate::text_file::is_control;
 use crate::time::LedgerTime;
 use std::time::Duration;
@@ -20,6 +22,10 @@ pub mod address;
 /// because members are identified by their keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Genesis {
+    /// The layout of the canonical bytes.
+    pub format: GenesisFormat,
+    /// The version of the rules with which the ledger begins.
+    pub rules: u32,
     /// The ledger's human-readable name.
     pub name: String,
     /// The time of block 0.
@@ -30,6 +36,8 @@ pub struct Genesis {
     pub faults: u16,
     /// Whether `faults` may be 0, which means that the ledger tolerates no Byzantine member (Q6).
     pub allow_crash_only: bool,
+    /// Whether an epoch with exactly two members is a pair of a primary and a standby (P1).
+    pub standby: bool,
     /// The parameters on which all replicas must agree.
     pub parameters: Parameters,
     /// The members of epoch 0.
@@ -42,6 +50,32 @@ pub struct Genesis {
     pub approvals: u16,
     /// Which clients may send transactions, and which may read the ledger.
     pub registry: RegistryMode,
+    /// The changes that block 0 makes, as the payload of a proposal, or no bytes if there are none.
+    /// Clients only hash them, so they need not know every kind of change.
+    pub changes: Vec<u8>,
+}
+
+/// The layout of a genesis. It is hashed into the ledger id, so a ledger keeps it for good.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum GenesisFormat {
+    /// Format 1, or format 2 with `standby`. The ledger begins with the first rules and no changes.
+    V1,
+    /// Format 3. The genesis names its rules and changes, and the ledger makes block 1 at once.
+    V3,
+}
+
+impl GenesisFormat {
+    /// The highest number of a format that this program knows.
+    pub const NEWEST: u32 = 3;
+
+    /// The number in the canonical bytes and in the genesis file.
+    pub const fn number(self, standby: bool) -> u32 {
+        match (self, standby) {
+            (Self::V1, false) => 1,
+            (Self::V1, true) => 2,
+            (Self::V3, _) => 3,
+        }
+    }
 }
 
 /// A member as listed in the genesis, including its addresses.
@@ -59,9 +93,6 @@ pub struct GenesisMember {
     /// The URL of the member's client API. The URL does not affect the ledger id. Clients need not
     /// trust the server at this URL.
     pub api: String,
-    /// The genesis's key `standby`, which is the same for all members: see [`Genesis::standby`]. A
-    /// field of [`Genesis`] would break the programs that name all its fields.
-    pub standby: bool,
 }
 
 /// A registered key with a human-readable name.
@@ -201,6 +232,8 @@ pub enum GenesisError {
     /// There are more clients than [`limits::MAX_GENESIS_CLIENTS`], or more operators than
     /// [`limits::MAX_GENESIS_KEYS`].
     TooManyKeys,
+    /// The changes are too long or malformed, or the ledger refuses one. The text says which and why.
+    Changes(String),
 }
 
 impl std::fmt::Display for GenesisError {
@@ -211,7 +244,7 @@ impl std::fmt::Display for GenesisError {
                 f,
                 "{n} members with f=0 tolerate crashes but no faulty member; to accept this, set allow-crash-only"
             ),
-            Self::Parameter(text) | Self::Name(text) => f.write_str(text),
+            Self::Parameter(text) | Self::Name(text) | Self::Changes(text) => f.write_str(text),
             Self::DuplicateKey(key) => write!(f, "key {key} is listed twice"),
             Self::TooManyKeys => write!(
                 f,
@@ -367,48 +400,63 @@ impl Parameters {
 impl GenesisMember {
     /// A member without addresses.
     pub fn new(name: String, vote: PublicKey, transport: PublicKey) -> Self {
-        Self { name, vote, transport, peer: String::new(), api: String::new(), standby: false }
+        Self { name, vote, transport, peer: String::new(), api: String::new() }
     }
 }
 
 impl Genesis {
-    /// Creates a genesis with `members`, the `kv` application and default parameters. Sets `faults`
-    /// to the highest value that `members` can tolerate. The genesis has no clients or operators
-    /// yet.
+    /// Creates a genesis with `members`, the newest released rules, the `kv` application and default
+    /// parameters. Sets `faults` to the highest value that `members` can tolerate. The genesis has no
+    /// clients, operators or changes yet.
     pub fn new(name: &str, created: LedgerTime, members: Vec<GenesisMember>) -> Self {
         let others = u16::try_from(members.len().saturating_sub(1)).unwrap_or(u16::MAX);
         Self {
+            format: GenesisFormat::V3,
+            rules: rules::RELEASED,
             name: name.to_owned(),
             created,
             app: crate::operation::APP.to_owned(),
             faults: others / 3,
             allow_crash_only: false,
+            standby: false,
             parameters: Parameters::default(),
             members,
             clients: Vec::new(),
             operators: Vec::new(),
             approvals: 1,
             registry: RegistryMode::Closed,
+            changes: Vec::new(),
         }
     }
 
-    /// Whether an epoch with exactly two members is a pair of a primary and a standby (P1).
-    pub fn standby(&self) -> bool {
-        self.members.iter().any(|member| member.standby)
-    }
-
-    /// Sets [`Genesis::standby`]. Call this after any change of `members`.
+    /// This genesis in [`GenesisFormat::V1`], and so with the first rules and without changes.
     #[must_use]
-    pub fn with_standby(mut self, standby: bool) -> Self {
-        for member in &mut self.members {
-            member.standby = standby;
-        }
-        self
+    pub fn with_first_rules(self) -> Self {
+        Self { format: GenesisFormat::V1, rules: rules::FIRST, changes: Vec::new(), ..self }
     }
 
-    /// The version of the genesis format. It is the oldest that can represent this genesis.
-    pub fn format(&self) -> u32 {
-        if self.standby() { limits::STANDBY_GENESIS_FORMAT } else { limits::GENESIS_FORMAT }
+    /// This genesis with `changes` in place of its own.
+    ///
+    /// # Panics
+    /// If a name or bound is longer than 65,535 bytes.
+    #[must_use]
+    pub fn with_changes(self, changes: &[LedgerChange]) -> Self {
+        let changes = if changes.is_empty() { Vec::new() } else { LedgerChange::to_payload(changes) };
+        Self { changes, ..self }
+    }
+
+    /// Decodes [`Genesis::changes`].
+    ///
+    /// # Errors
+    /// If they are malformed, or of a kind that this program does not know.
+    pub fn decoded_changes(&self) -> Result<Vec<LedgerChange>, LayoutError> {
+        if self.changes.is_empty() { Ok(Vec::new()) } else { LedgerChange::from_payload(&self.changes) }
+    }
+
+    /// Whether the ledger makes block 1 without waiting for a transaction (M9). Its clients then wait for
+    /// that block, since they cannot tell the state of block 0 from the genesis.
+    pub fn makes_block_1(&self) -> bool {
+        self.format != GenesisFormat::V1
     }
 
     /// The domain tag of `canonical_bytes`.
@@ -420,7 +468,8 @@ impl Genesis {
     /// If a name is longer than 65,535 bytes. [`Genesis::check`] refuses such names.
     pub fn canonical_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::tagged(Self::TAG);
-        writer.u32(self.format()).short(self.name.as_bytes()).u64(self.created.0).short(self.app.as_bytes());
+        writer.u32(self.format.number(self.standby));
+        writer.short(self.name.as_bytes()).u64(self.created.0).short(self.app.as_bytes());
         writer.u16(self.faults).u8(u8::from(self.allow_crash_only));
         let p = &self.parameters;
         writer.u32(p.block_max_transactions).u32(p.block_max_bytes).u32(p.max_transaction_bytes);
@@ -438,9 +487,11 @@ impl Genesis {
             }
         }
         writer.u16(self.approvals).u8(self.registry.to_byte());
-        if self.standby() {
-            writer.u8(1);
-        }
+        match self.format {
+            GenesisFormat::V1 if self.standby => writer.u8(1),
+            GenesisFormat::V1 => &mut writer,
+            GenesisFormat::V3 => writer.u8(u8::from(self.standby)).u32(self.rules).long(&self.changes),
+        };
         writer.finish()
     }
 
@@ -457,21 +508,39 @@ impl Genesis {
     /// # Errors
     /// The error describes the first rule that the genesis breaks.
     pub fn check(&self) -> Result<(), GenesisError> {
+        self.check_beginning()?;
         self.parameters.check()?;
         self.check_names()?;
         self.check_keys()?;
         let n = u16::try_from(self.members.len()).unwrap_or(u16::MAX);
         crate::Quorums::declared(n, self.faults).map_err(GenesisError::Quorum)?;
-        if self.standby() && !self.allow_crash_only {
+        if self.standby && !self.allow_crash_only {
             let why = "standby needs allow-crash-only, because a pair trusts its primary";
             return Err(GenesisError::Parameter(why.to_owned()));
         }
-        if self.standby() && self.operators.is_empty() {
+        if self.standby && self.operators.is_empty() {
             let why = "standby needs an operator, because only operators can promote the standby";
             return Err(GenesisError::Parameter(why.to_owned()));
         }
         if self.faults == 0 && !self.allow_crash_only {
             return Err(GenesisError::CrashOnlyNotAllowed { n: self.members.len() });
+        }
+        Ok(())
+    }
+
+    /// Only `quorate-ledger` can tell whether the rules are known and the changes allowed.
+    fn check_beginning(&self) -> Result<(), GenesisError> {
+        if self.format == GenesisFormat::V1 && (self.rules != rules::FIRST || !self.changes.is_empty()) {
+            return Err(GenesisError::Parameter("rules and changes need format 3".to_owned()));
+        }
+        if self.rules < rules::FIRST {
+            return Err(GenesisError::Parameter("rules must be at least 1".to_owned()));
+        }
+        if self.changes.len() > limits::MAX_GENESIS_CHANGES_BYTES {
+            return Err(GenesisError::Changes(format!(
+                "changes has {} bytes, but at most 256KiB are allowed; operators can propose further changes later",
+                self.changes.len()
+            )));
         }
         Ok(())
     }
@@ -538,6 +607,6 @@ impl Genesis {
                 store: None,
             })
             .collect();
-        Ok(Members::new(ledger, Epoch::ZERO, self.faults, members)?.with_standby(self.standby()))
+        Ok(Members::new(ledger, Epoch::ZERO, self.faults, members)?.with_standby(self.standby))
     }
 }

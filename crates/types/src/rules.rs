@@ -7,7 +7,7 @@
 //!
 //! A published rule set never changes, not even to correct a mistake, since replicas re-execute old
 //! blocks. So every new operation, changed limit or correction needs a new version. Add that
-//! version to `TABLE`, and describe it in `docs/operate/upgrading.md`.
+//! version to `TABLE`, and describe it in `docs/reference/formats.md`.
 //!
 //! The checks that replicas make before ordering a transaction must not depend on the rules
 //! version. Replicas reach a new version at different moments. If the checks depended on the
@@ -24,6 +24,9 @@ pub const FIRST: u32 = 1;
 
 /// The newest version that this program knows.
 pub const NEWEST: u32 = TABLE[TABLE.len() - 1].version;
+
+/// The version with which a new ledger begins: the newest, apart from the trial version.
+pub const RELEASED: u32 = VERSION_7.version;
 
 /// One version of the rules.
 #[derive(Debug, PartialEq, Eq)]
@@ -172,7 +175,7 @@ pub struct ExtraSessions {
     pub interval_ms: u64,
 }
 
-/// Every new ledger starts with this version.
+/// A ledger whose genesis has format 1 or 2 starts with this version.
 const VERSION_1: RuleSet = RuleSet {
     version: 1,
     summary: "the first rules",

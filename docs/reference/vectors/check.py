@@ -479,7 +479,62 @@ def calls() -> None:
     equal("outputs", {"busy": b"busy".hex(), "paused": b"the contract is paused".hex()}, file["outputs"])
 
 
+def public_key(text: str) -> bytes:
+    """Skips the checksum."""
+    bits = "".join(f"{'qpzry9x8gf2tvdw0s3jn54khce6mua7l'.index(letter):05b}" for letter in text[4:-6])
+    return int(bits[:256], 2).to_bytes(32, "big")
+
+
+def state_root(leaves: list[tuple[bytes, bytes]], depth: int = 0) -> bytes:
+    """Each leaf is a place and a value."""
+    if len(leaves) < 2:
+        return h(tag("quorate/state-leaf/v1") + leaves[0][0] + h(leaves[0][1])) if leaves else bytes(32)
+    sides = ([leaf for leaf in leaves if leaf[0][depth // 8] >> (7 - depth % 8) & 1 == bit] for bit in (0, 1))
+    return h(tag("quorate/state-node/v1") + b"".join(state_root(side, depth + 1) for side in sides))
+
+
+def genesis_3() -> None:
+    file = load("genesis-3.json")
+    genesis, spare, created = tomllib.loads(file["file"]), bytes.fromhex(file["spare_key"]), u64(1_700_000_000_123)
+    client, operator = (public_key(genesis[kind][0]["key"]) for kind in ("client", "operator"))
+    members = [short(one["name"].encode()) + public_key(one["vote"]) + public_key(one["transport"]) for one in genesis["member"]]
+    role, acme = short(b"acme"), grant("kv", 3, b"\1acme/", b"\1acme0")
+    changes = b"\6" + u32(7) + b"\x0c" + short(b"coord") + b"\x15" + short(b"coord") + b"\x0e" + short(b"default") + grant(None, 3)
+    changes += b"\x0d" + role + acme + b"\x11" + role + u64(10 << 20) + b"\x0f" + role + client
+    changes += b"\5" + short(b"spare") + spare + b"\1" + operator
+    equal("changes", changes, genesis["ledger"]["changes"])
+    ours = tag("quorate/genesis/v1") + u32(3) + short(b"example") + created + short(b"kv") + u16(1) + b"\0"
+    ours += b"".join(map(u32, (2_000, 1 << 20, 256 << 10)))
+    ours += b"".join(map(u64, (128, 256, 8, 1_000, 8_000, 500, 500, 3_600_000, DAY))) + u32(1_024) + u32(1_024)
+    ours += u32(4) + b"".join(members) + u32(1) + short(b"client") + client + u32(1) + short(b"operator") + operator
+    ours += u16(1) + b"\2" + b"\0" + u32(7) + long(changes)
+    equal("genesis of format 3", ours, file["canonical_bytes"])
+    equal("its ledger id", h(ours), file["ledger"])
+    leaves = {
+        b"\0\1" + client: b"client",
+        b"\0\2" + operator: b"operator",
+        b"\0\6" + u64(0): u64(0) + u16(1) + u32(4) + b"".join(one + b"\0" + short(b"") * 2 for one in members),
+        b"\0\x09": u32(7),
+        b"\0\x11coord": b"\1",
+        b"\0\x1bcoord": b"\2",
+        b"\0\x12default": u64(2**64 - 1) + u16(0),
+        b"\0\x12acme": u64(10 << 20) + u16(1),
+        b"\0\x13" + role + acme: b"",
+        b"\0\x14" + client: role,
+        b"\0\2" + spare: b"spare",
+        b"\0\x0e" + spare: operator + b"\0" + short(b"spare"),
+    }
+    theirs = {one["key"]: one["value"] for one in file["leaves"]}
+    equal("leaves of block 0", {key.hex(): value.hex() for key, value in leaves.items()}, theirs)
+    root = state_root([(h(tag("quorate/state-key/v1") + key), value) for key, value in leaves.items()])
+    equal("state of block 0", root, file["state_root"])
+    seats = tag("quorate/members/v1") + h(ours) + u64(0) + u16(1) + u16(4) + b"".join(one + b"\0" for one in members)
+    equal("members of block 0", h(seats), file["members_hash"])
+    header = tag("quorate/header/v1") + h(ours) + u64(0) + u64(0) + bytes(32) + created + h(tag("quorate/null-batch/v1"))
+    equal("header of block 0", h(header + merkle_root([]) * 2 + root + h(seats) + u32(0)), file["header_hash"])
+
+
 BASICS = statements, transactions, results, blocks, view_changes, state, pair
-for part in (*BASICS, ranges, permissions, roles, usage, coord, contracts, calls):
+for part in (*BASICS, ranges, permissions, roles, usage, coord, contracts, calls, genesis_3):
     part()
 print("the vectors are what docs/reference/formats.md says")

@@ -28,7 +28,10 @@ fn genesis() -> Genesis {
     let key = |number: u8| signer(number).public_key();
     let member = |id: u8| GenesisMember::new(format!("r{id}"), key(100 + id), key(200 + id));
     let members = (0..4).map(member).collect();
-    Genesis { registry: RegistryMode::Open, ..Genesis::new("bench", LedgerTime(CREATED), members) }
+    Genesis {
+        registry: RegistryMode::Open,
+        ..Genesis::new("bench", LedgerTime(CREATED), members).with_first_rules()
+    }
 }
 
 /// Generates transactions that each put a 128-byte value, cycling through the client keys and their

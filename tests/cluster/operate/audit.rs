@@ -99,7 +99,8 @@ fn equal_ledgers_compare_as_equal() {
 #[test]
 fn two_signed_histories_are_named() {
     let place = Place::new();
-    let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
+    // Under an older genesis, block 1 has a transaction.
+    let net = place.testnet(&["-n", "1", "--allow-crash-only", "--first-rules"]);
     net.json(&["kv", "put", "a", "first"]);
     place.succeed(&["testnet", "down", "net"]);
     let (data, first) = (net.dir().join("node0/data"), net.dir().join("first"));

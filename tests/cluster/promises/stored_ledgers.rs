@@ -2,6 +2,8 @@
 //! transactions to them.
 
 use crate::faults::clocks::SharedClock;
+use crate::operate::by_hand::Nodes;
+use crate::operate::members::{newcomer, votes};
 use crate::operate::reopening::json;
 use support::harness::{Net, Place, all_equal, same_in_all, until};
 
@@ -78,6 +80,33 @@ fn a_ledger_of_format_1_without_its_first_blocks_opens_and_goes_on() {
     let net = place.unpacked("format-1", "pruned");
     assert!(net.json(&["verify", "node0"])["pruned"].as_u64().unwrap() > 0);
     commits_new_transactions(&net);
+}
+
+/// A raise needs every member, so the replacement must work under the first rules.
+#[test]
+fn a_ledger_that_was_never_raised_replaces_a_dead_member_and_is_then_raised() {
+    let place = Place::new();
+    let net = place.unpacked("format-1", "pruned");
+    // Another test runs this ledger at its own address.
+    let settings = (0..4).map(|node| format!("node{node}/quorate.toml"));
+    for file in settings.chain(["genesis.toml".to_owned(), "testnet.toml".to_owned()]) {
+        let text = std::fs::read_to_string(net.dir().join(&file)).unwrap();
+        std::fs::write(net.dir().join(file), text.replace("127.77.92.1", &place.address)).unwrap();
+    }
+    net.succeed(&["testnet", "up", "--detach", "--only", "0,1,2"]);
+    until("a write commits", || net.run(&["kv", "put", "before", "1"]).status.success());
+    let rules = || json(&net, "rules show")["rules"][0]["active"].take();
+    assert_eq!(rules(), 1);
+
+    let mut nodes = Nodes(Vec::new());
+    let eve = newcomer(&net, &mut nodes, "eve", &place.host(5));
+    json(&net, &format!("--key keys/operator.pem member add --dir eve --peer {eve} --replace node3"));
+    until("eve votes", || votes(&net, &eve));
+    assert_eq!(rules(), 1);
+    json(&net, "--key keys/operator.pem rules raise");
+    assert_eq!(rules(), quorate_types::rules::NEWEST);
+    json(&net, "kv put after 2");
+    assert_eq!(json(&net, "kv get before")["value"], "1");
 }
 
 #[test]

@@ -47,7 +47,7 @@ pub(crate) fn ledger() -> &'static Ledger {
         let genesis = Genesis {
             parameters,
             clients: (0..3).map(client).collect(),
-            ..Genesis::new("fuzzed", LedgerTime(START_MS), (0..4).map(member).collect())
+            ..Genesis::new("fuzzed", LedgerTime(START_MS), (0..4).map(member).collect()).with_first_rules()
         };
         let members =
             genesis.members_of_epoch_0(genesis_ledger_id(&genesis)).expect("the genesis must be valid");
@@ -220,6 +220,7 @@ impl Member {
                 steps::keep_transfer(&mut self.transfer, &self.state, &record).expect("the disk must work");
             }
             Action::Install(fetched) => self.install(*fetched),
+            Action::CatchUp => self.event(Event::CaughtUp(Some(self.machine.height()))),
             Action::Answer { .. } => {}
         }
     }

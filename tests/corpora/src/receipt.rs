@@ -15,6 +15,10 @@ use std::sync::OnceLock;
 pub(crate) fn real_genesis() -> Genesis {
     let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
     Genesis {
+        format: quorate_types::GenesisFormat::V1,
+        rules: quorate_types::rules::FIRST,
+        standby: false,
+        changes: Vec::new(),
         name: "fuzzed".to_owned(),
         created: LedgerTime(1_790_000_000_123),
         app: "kv".to_owned(),
@@ -28,7 +32,6 @@ pub(crate) fn real_genesis() -> Genesis {
                 transport: key(id + 101),
                 peer: format!("127.0.0.1:{id}"),
                 api: String::new(),
-                standby: false,
             })
             .collect(),
         clients: vec![NamedKey { name: "client".to_owned(), key: key(201) }],

@@ -14,11 +14,12 @@ from typing import Any, Literal
 
 from .errors import QuorateError
 from .keys import check_public_key, public_key_from_text, public_key_to_text, public_keys_from_texts
-from .layout import digest, short, tag, u8, u16, u32, u64
+from .layout import digest, long, short, tag, u8, u16, u32, u64
 from .textfile import TextFileError, read_text, text_from
 
-# A genesis has the second format if and only if it sets `standby`.
-_FORMAT, _STANDBY_FORMAT = 1, 2
+# The second format is the first with `standby`. Only the third has rules and changes.
+_FIRST_FORMAT, _STANDBY_FORMAT, _FORMAT = 1, 2, 3
+_MAX_CHANGES_BYTES = 256 << 10
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MAX_MEMBERS, _MAX_NAME_BYTES, _MAX_APP_BYTES = 100, 64, 32
 _MAX_KEYS = {"client": 100_000, "operator": 10_000}
@@ -105,6 +106,14 @@ class Genesis:
     app: str = "kv"
     # Whether an epoch with exactly two members is a pair of a primary and a standby.
     standby: bool = False
+    format: int = _FIRST_FORMAT
+    # The version of the rules with which the ledger begins.
+    rules: int = 1
+
+    @property
+    def makes_block_1(self) -> bool:
+        """Whether the ledger makes block 1 without waiting for a transaction. Clients then wait for that block (M9)."""
+        return self.format == _FORMAT
 
     def remembers(self, valid_until_ms: int, time_ms: int) -> bool:
         """Whether the ledger is certain to still remember at `time_ms` that a transaction executed.
@@ -274,24 +283,35 @@ def _distinct(keys: Iterable[tuple[str, bytes]]) -> None:
         owners[key] = owner
 
 
-def _standby(about: Mapping[str, Any]) -> bool:
-    """Checks the format, and returns the flag that decides it."""
+def _beginning(about: Mapping[str, Any]) -> tuple[bool, int, bytes]:
+    """Checks the format. Returns `standby`, the first rules, and the bytes that the format adds to those of format 1."""
     found, standby = about["format"], about.get("standby", False)
-    if type(found) is not int or found not in (_FORMAT, _STANDBY_FORMAT):
-        raise GenesisError(f"it has the format {found!r}; this program reads {_FORMAT} and {_STANDBY_FORMAT}")
+    if type(found) is not int or not _FIRST_FORMAT <= found <= _FORMAT:
+        raise GenesisError(f"it has the format {found!r}; this program reads {_FIRST_FORMAT} to {_FORMAT}")
     if not isinstance(standby, bool):
         raise GenesisError("ledger.standby must be true or false")
-    if standby != (found == _STANDBY_FORMAT):
-        raise GenesisError(f"ledger.format must be {_STANDBY_FORMAT} with standby = true, and {_FORMAT} without")
-    return standby
+    if found != _FORMAT:
+        if "rules" in about or "changes" in about:
+            raise GenesisError(f"ledger.format must be {_FORMAT} with rules or changes")
+        if standby != (found == _STANDBY_FORMAT):
+            raise GenesisError(f"ledger.format must be {_STANDBY_FORMAT} with standby = true, and {_FIRST_FORMAT} without")
+        return standby, 1, u8(1) if standby else b""
+    rules, digits = about.get("rules"), about.get("changes", "")
+    if type(rules) is not int or not 1 <= rules < 1 << 32:
+        raise GenesisError(f"format {_FORMAT} needs ledger.rules, a whole number from 1 on")
+    if not isinstance(digits, str) or len(digits) % 2 or re.search("[^0-9a-f]", digits):
+        raise GenesisError("ledger.changes is not pairs of the digits 0-9 and a-f: get an unchanged copy of the genesis")
+    if len(digits) > 2 * _MAX_CHANGES_BYTES:
+        raise GenesisError(f"ledger.changes has {len(digits) // 2} bytes, but at most 256KiB are allowed")
+    return standby, rules, u8(standby) + u32(rules) + long(bytes.fromhex(digits))
 
 
 def _genesis(file: Mapping[str, Any]) -> Genesis:
     # The format comes first: a newer one may have keys that this program does not know.
-    standby = _standby(file["ledger"])
+    standby, rules, ending = _beginning(file["ledger"])
     _only(file, ("ledger", "params", "member", "client", "operator", "governance", "registry"), "genesis")
     about = file["ledger"]
-    _only(about, ("name", "created", "format", "app", "faults", "allow-crash-only", "standby"), "ledger")
+    _only(about, ("name", "created", "format", "rules", "app", "faults", "allow-crash-only", "standby", "changes"), "ledger")
     name, app = about["name"].encode(), about["app"].encode()
     if not 1 <= len(name) <= _MAX_NAME_BYTES or not 1 <= len(app) <= _MAX_APP_BYTES or app == b"members":
         raise GenesisError("ledger.name or ledger.app has a wrong length or is reserved")
@@ -320,7 +340,7 @@ def _genesis(file: Mapping[str, Any]) -> Genesis:
     mode = file.get("registry", {"mode": "closed"})["mode"]
     if mode not in _REGISTRY:
         raise GenesisError(f"registry.mode: {mode!r} is not 'closed', 'open' or 'private'")
-    hashed += u16(approvals) + u8(_REGISTRY[mode]) + (u8(1) if standby else b"")
+    hashed += u16(approvals) + u8(_REGISTRY[mode]) + ending
     return Genesis(
         name=about["name"],
         ledger=digest(hashed),
@@ -337,4 +357,6 @@ def _genesis(file: Mapping[str, Any]) -> Genesis:
         registry=mode,
         app=about["app"],
         standby=standby,
+        format=about["format"],
+        rules=rules,
     )

@@ -469,12 +469,12 @@ class Reading(metaclass=HidesInternals):
         """Returns the read index: a height that includes every write acknowledged so far. The
         caller can then refuse answers from older states.
 
-        Returns 0 if the client knows too few gateways to ask a quorum.
+        Returns the lowest possible height if the client knows too few gateways to ask a quorum.
         """
         with contextlib.suppress(_OnlyStandbyError):
             if len(self.gateways) >= self._trust.members.quorum:
                 return await self._current_height()
-        return 0
+        return 1 if self._trust.genesis.makes_block_1 else 0
 
     async def newest(self, key: bytes) -> tuple[int, bytes | None]:
         """Reads `key` from the newest state. Returns that state's height, and the key's leaf.
@@ -506,7 +506,7 @@ class Reading(metaclass=HidesInternals):
 
     async def _read_index(self) -> int:
         """Asks the members for the read index: a height that includes every write that was
-        acknowledged before this call.
+        acknowledged before this call. If the ledger is about to make block 1, waits for it (M9).
         """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_SEARCH_WAIT_S):
@@ -520,7 +520,11 @@ class Reading(metaclass=HidesInternals):
                 # highest mark is at least the height of every completed write. Choose the
                 # quorum with the lowest marks: then a liar cannot inflate the index once a
                 # quorum of honest members has answered.
-                return sorted(marks.values())[quorum - 1]
+                index = sorted(marks.values())[quorum - 1]
+                if index or not self._trust.genesis.makes_block_1:
+                    return index
+                await asyncio.sleep(_RETRY_DELAY_S)
+                continue
             if self._trust.epoch == epoch and self._is_short() and not (self._follower and self._follower.may_grow):
                 advice = f"connect to at least {quorum} endpoints, or read with another guarantee"
                 raise ClientError(f"{_too_few(quorum)}: {advice}")._coded(TooOldError.code)

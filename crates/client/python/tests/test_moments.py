@@ -200,6 +200,18 @@ def test_one_liar_can_neither_hide_nor_invent_an_expiry(net: Net) -> None:
         assert expired == [b"lied/goes"] or (expired == [] and not is_in_time)
 
 
+def test_a_read_waits_for_block_1(tmp_path: Path) -> None:
+    net = new_net(tmp_path)
+    # Without their primary, these members say for some seconds that they have no block.
+    net.run("testnet", "up", "--detach", "--only", "1,2,3")
+    try:
+        with Client.connect(net.directory / "genesis.toml", timeout=60) as client:
+            assert client.get_current("a").height == 1
+            assert list(client.applications()) == ["kv", "coord"]
+    finally:
+        net.run("testnet", "down")
+
+
 def test_a_watch_can_begin_before_the_first_block(tmp_path: Path) -> None:
     net = new_net(tmp_path, "-n", "1", "--allow-crash-only", "--first-rules")
     # Only a ledger of an older format runs without a block, and `testnet up` would commit a transaction.

@@ -119,6 +119,23 @@ def test_a_short_receipt_verifies_with_the_handovers_of_a_whole_one() -> None:
         whole.to_json(from_epoch=-1)
 
 
+def test_genesis_of_format_3() -> None:
+    file = vectors("genesis-3.json")
+    genesis = Genesis.parse(file["file"])
+    assert (genesis.ledger.hex(), genesis.format, genesis.rules) == (file["ledger"], 3, 7)
+    for good, bad, why in [
+        ("format = 3", "format = 4", "reads 1 to 3"),
+        ("format = 3", "format = 1", "must be 3 with rules or changes"),
+        ("rules = 7", "", "needs ledger.rules"),
+        ("rules = 7", "rules = 0", "needs ledger.rules"),
+        ('changes = "', 'changes = "0', "pairs of the digits"),
+        ('changes = "', 'changes = "AB', "pairs of the digits"),
+        ('changes = "', 'changes = "' + "00" * (256 << 10), "at most 256KiB"),
+    ]:
+        with pytest.raises(GenesisError, match=why):
+            Genesis.parse(file["file"].replace(good, bad))
+
+
 def test_pair() -> None:
     file = vectors("pair.json")
     genesis = Genesis.parse(file["genesis"])

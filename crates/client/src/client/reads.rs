@@ -104,7 +104,7 @@ impl Client {
     }
 
     /// The height of a block that was the newest at some time during this call. 0 if a quorum has
-    /// signed that the ledger has no block yet.
+    /// signed that the ledger has no block yet, and its genesis has format 1 or 2.
     ///
     /// # Errors
     /// Fails in the same cases as [`Client::read_current`].

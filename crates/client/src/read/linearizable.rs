@@ -203,7 +203,8 @@ fn group(waiting: Vec<Waiting>) -> Vec<Vec<Waiting>> {
 /// acknowledged before this call. If `wait_for_all` is true, keeps collecting answers after a
 /// quorum has answered. A faulty member could report a height that is far too high. With more
 /// answers than a quorum, the client can discard the highest ones. Once all correct members have
-/// answered, a faulty member can no longer inflate the read index.
+/// answered, a faulty member can no longer inflate the read index. If the ledger is about to make block 1,
+/// waits for it (M9).
 ///
 /// # Errors
 /// If the client knows only a standby, or too few gateways, of which none relays marks. Otherwise this function
@@ -220,8 +221,13 @@ pub(crate) async fn read_index(pool: &Pool, wait_for_all: bool) -> Result<u64, C
             // Do not wait for the silence of members that have left.
             true = pool.until(|known| !Arc::ptr_eq(&known.signers, &signers)) => continue,
         };
-        if let Some(height) = found {
-            return Ok(height);
+        match found {
+            Some(0) if pool.root().genesis().makes_block_1() => {
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            }
+            Some(height) => return Ok(height),
+            None => {}
         }
         let known = pool.known.borrow().clone();
         if is_short(&known) && !known.may_grow && pool.root().members().epoch() == epoch {

@@ -147,7 +147,7 @@ export class Latest {
     const { chain } = this.#live;
     if (chain.error) return `No block could be verified. ${causeOf(chain.error)}`;
     return chain.hasAnswer && chain.height === 0n
-      ? "The ledger has no block yet. The first transaction makes one."
+      ? `The ledger has no block yet. ${this.#live.genesis.makesBlock1() ? "A quorum of members" : "The first transaction"} makes one.`
       : "Verifying the newest blocks…";
   }
 

@@ -16,7 +16,10 @@ fn key(byte: u8) -> PublicKey {
 fn genesis() -> Genesis {
     let member = |id: u8| GenesisMember::new(format!("node{id}"), key(10 + id), key(20 + id));
     let clients = vec![NamedKey { name: "client".to_owned(), key: key(1) }];
-    Genesis { clients, ..Genesis::new("test", LedgerTime(CREATED), (0..4).map(member).collect()) }
+    Genesis {
+        clients,
+        ..Genesis::new("test", LedgerTime(CREATED), (0..4).map(member).collect()).with_first_rules()
+    }
 }
 
 /// Builds blocks with the real state machine. The transactions need no valid signatures, because

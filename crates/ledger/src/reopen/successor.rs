@@ -67,7 +67,7 @@ impl Successor {
 }
 
 /// O4: the genesis of the ledger that continues from `state`, the last state of the ledger with the
-/// genesis `old`.
+/// genesis `old`. It has no changes, since the opening brings the roles and the rules in force.
 ///
 /// # Errors
 /// If that genesis would be invalid, would reuse a key, or would need more approvals than it has
@@ -84,17 +84,19 @@ pub fn genesis_after(old: &Genesis, state: &State, successor: &Successor) -> Res
         None => (state.operators().map(|(key, name, _)| NamedKey { name, key }).collect(), state.approvals()),
     };
     let genesis = Genesis {
+        format: old.format,
+        rules: old.rules,
         app: old.app.clone(),
         faults: successor.faults.or(kept_faults).unwrap_or(new.faults),
         allow_crash_only: old.allow_crash_only || successor.allow_crash_only || successor.standby,
+        standby: old.standby || successor.standby,
         parameters: old.parameters.clone(),
         clients: clients(state).take(limits::MAX_GENESIS_CLIENTS - 1).chain([mark]).collect(),
         operators,
         approvals: successor.approvals.unwrap_or(approvals),
         registry: state.registry_mode(),
         ..new
-    }
-    .with_standby(old.standby() || successor.standby);
+    };
     check_members(state, &genesis)?;
     if successor.operators.is_some() || successor.approvals.is_some() {
         check_operators(state, &genesis)?;

@@ -292,7 +292,7 @@ fn o4_fewer_members_must_be_allowed() {
     assert!(pair.ledger.machine.members(Epoch::ZERO).unwrap().is_pair());
     let mut members = old.ledger.genesis.members.clone();
     members.truncate(2);
-    assert!(pair.genesis_after(&Successor::new(members, LedgerTime(0))).unwrap().standby());
+    assert!(pair.genesis_after(&Successor::new(members, LedgerTime(0))).unwrap().standby);
 }
 
 /// Counts its transactions. After the first, it always wants a block in a minute.

@@ -363,7 +363,7 @@ impl Replayer {
         let (records, executed, batches, certified, headers, (pending_work, disputed)) = found;
         let cache = Cache::new(1 << 16);
         let members = seats.members(trust.ledger(), epoch).map_err(|error| malformed(error.to_string()))?;
-        let members = members.with_standby(trust.genesis().standby());
+        let members = members.with_standby(trust.genesis().standby);
         let records = verify_all(&members, &Ed25519Verifier, &cache, records)
             .into_iter()
             .collect::<Result<Vec<Verified<_>>, _>>()

@@ -315,7 +315,7 @@ pub(crate) async fn fetch_damaged(config: &FileConfig, keys: &Keys) -> Result<bo
 /// copy from before a promotion would not learn that from its peer: each of the two takes itself for
 /// the member that opens the connection. Errors are left to the start, which explains them.
 pub(crate) async fn look_before_leading(config: &FileConfig, keys: &Keys) {
-    if !keys.trust().genesis().standby()
+    if !keys.trust().genesis().standby
         || DataDirectory::inspect(&config.node.dir, &keys.identities()).is_err()
     {
         return;

@@ -5,8 +5,9 @@
 use crate::config::FileConfig;
 use crate::error::NodeError;
 use crate::startup::identity::{Keys, load_member};
-use quorate_ledger::Versions;
+use quorate_ledger::{Versions, genesis_header};
 use quorate_storage::backup::BackupError;
+use quorate_storage::recovery::RecoveryError;
 use quorate_storage::state::{OpenedState, open_state};
 use quorate_storage::{DataDirectory, Identity};
 use quorate_types::{Seq, StateKey, StoreId, raise};
@@ -15,9 +16,10 @@ use std::path::Path;
 /// Creates the data directory of a new member.
 ///
 /// # Errors
-/// If the directory exists already, or the disk fails.
+/// If the directory exists already, this program cannot make block 0, or the disk fails.
 pub fn init(config: &FileConfig) -> Result<StoreId, NodeError> {
     let member = load_member(config)?;
+    genesis_header(member.trust.genesis()).map_err(RecoveryError::Ledger)?;
     Ok(DataDirectory::init(&config.node.dir, &member.name(), &member.identity())?)
 }
 
@@ -29,6 +31,7 @@ pub fn init(config: &FileConfig) -> Result<StoreId, NodeError> {
 /// Fails in the same cases as [`init`].
 pub fn init_recovered(config: &FileConfig) -> Result<StoreId, NodeError> {
     let keys = Keys::load(config)?;
+    genesis_header(keys.trust().genesis()).map_err(RecoveryError::Ledger)?;
     let name = keys.name();
     Ok(DataDirectory::recover(&config.node.dir, &name, &keys.identities()[0])?)
 }

@@ -111,6 +111,10 @@ impl<S: Signer> Replica<S> {
             hit("the window is full");
         }
         self.fill_closing_epoch(now, out);
+        // M9: clients wait for block 1, so it does not wait for a tick.
+        if self.is_before_block_1() {
+            self.on_tick(now, out);
+        }
         while self.may_propose() && self.has_more_to_propose() && self.has_enough_for_a_block() {
             let seq = self.next_proposal;
             let transactions = self.cut_batch();

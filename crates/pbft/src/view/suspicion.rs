@@ -14,7 +14,7 @@ use crate::view::view_state::{RequestTimer, TimedWork};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
-use quorate_types::{Message, Notice, Now, Suspicion};
+use quorate_types::{Message, Notice, Now, Seq, Suspicion};
 
 impl<S: Signer> Replica<S> {
     /// V1: records that this replica wants to leave the current view, for the reason `suspicion`.
@@ -132,6 +132,11 @@ impl<S: Signer> Replica<S> {
                     batches.map(|batch| batch.batch().size()).max().unwrap_or(self.awaited_bytes(seq));
                 self.timers.set(Timer::Request, now.monotonic.plus(timeout + crossing_time(bytes, timeout)));
             }
+            // M9: the members of a new ledger start at different moments, and no request is waiting.
+            Some(RequestTimer { work: TimedWork::Obligation(_), .. }) if self.is_before_block_1() => {
+                let longest = self.config.parameters.view_timeout_max();
+                self.timers.set(Timer::Request, now.monotonic.plus(longest));
+            }
             Some(_) => self.timers.set(Timer::Request, now.monotonic.plus(timeout)),
             None => self.timers.cancel(Timer::Request),
         }
@@ -163,7 +168,13 @@ impl<S: Signer> Replica<S> {
             return Some(TimedWork::Slot(next));
         }
         let is_idle = self.pool.len() == 0 && self.progress.executed() == self.progress.committed();
-        self.obligation.filter(|_| is_idle).map(TimedWork::Obligation)
+        // No primary can make block 1 before a quorum has started.
+        let awaits_peers = self.is_before_block_1() && !self.can_vote();
+        self.obligation.filter(|_| is_idle && !awaits_peers).map(TimedWork::Obligation)
+    }
+
+    pub(crate) fn is_before_block_1(&self) -> bool {
+        self.progress.executed() == Seq::ZERO
     }
 
     /// Whether this replica takes part in its view.

@@ -5,6 +5,10 @@ use quorate_crypto::{Ed25519Signer, Signer, genesis_ledger_id};
 pub(crate) fn example(n: u8) -> Genesis {
     let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
     Genesis {
+        format: GenesisFormat::V1,
+        rules: rules::FIRST,
+        standby: false,
+        changes: Vec::new(),
         name: "example".to_owned(),
         created: LedgerTime(1_790_000_000_123),
         app: "kv".to_owned(),
@@ -18,7 +22,6 @@ pub(crate) fn example(n: u8) -> Genesis {
                 transport: key(id + 101),
                 peer: format!("127.0.0.1:{id}"),
                 api: String::new(),
-                standby: false,
             })
             .collect(),
         clients: vec![NamedKey { name: "client".to_owned(), key: key(201) }],
@@ -48,6 +51,48 @@ fn m1_the_ledger_id_covers_everything_but_addresses() {
     let mut slower = genesis;
     slower.parameters.depth = 7;
     assert_ne!(genesis_ledger_id(&slower), id);
+}
+
+/// A client does not decode the changes, and need not know the rules.
+fn of_format_3() -> Genesis {
+    Genesis { format: GenesisFormat::V3, rules: 99, changes: vec![6, 0xab], ..example(2) }
+}
+
+#[test]
+fn m9_format_3_has_its_rules_changes_and_standby_in_the_ledger_id() {
+    let all = [
+        of_format_3(),
+        of_format_3().with_first_rules(),
+        Genesis { rules: 1, changes: Vec::new(), ..of_format_3() },
+        Genesis { rules: 7, ..of_format_3() },
+        Genesis { changes: Vec::new(), ..of_format_3() },
+        Genesis { standby: true, ..of_format_3() },
+    ];
+    let mut ids = std::collections::BTreeSet::new();
+    for genesis in all {
+        assert_eq!(parse(&print(&genesis)).expect("reads back"), genesis);
+        assert!(ids.insert(TrustRoot::from_genesis(genesis).expect("is valid").ledger()));
+    }
+}
+
+#[test]
+fn m9_rules_and_changes_are_read_strictly() {
+    let text = print(&of_format_3());
+    for (old, new, why) in [
+        ("format = 3", "format = 1", "1 is not 3, which rules and changes need"),
+        ("format = 3", "format = 4\nwitness = 1", "4 is newer than this program knows"),
+        ("rules = 99\n", "", "ledger.rules: is missing"),
+        ("\"06ab\"", "\"06a\"", "ledger.changes"),
+        ("\"06ab\"", "\"06AB\"", "ledger.changes"),
+        ("\"06ab\"", "\"06 ab\"", "ledger.changes"),
+    ] {
+        let error = parse(&text.replace(old, new)).expect_err(why).to_string();
+        assert!(error.contains(why), "{error}");
+    }
+    let is_valid = |genesis| TrustRoot::from_genesis(genesis).is_ok();
+    assert!(is_valid(Genesis { changes: vec![0; 256 << 10], ..of_format_3() }));
+    assert!(!is_valid(Genesis { changes: vec![0; (256 << 10) + 1], ..of_format_3() }));
+    assert!(!is_valid(Genesis { rules: 0, ..of_format_3() }));
 }
 
 #[test]

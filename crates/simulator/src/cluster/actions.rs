@@ -26,8 +26,16 @@ impl Cluster {
                 }
             }
             Action::Install(fetched) => self.install(member, *fetched),
+            Action::CatchUp => self.event(member, Event::CaughtUp(self.read_index())),
             Action::Answer { token, answer } => self.answers.push_back((token, answer)),
         }
+    }
+
+    /// Stands in for a round of marks (X7): the last block that any member has executed, if a quorum runs.
+    fn read_index(&self) -> Option<Seq> {
+        let executed =
+            Vec::from_iter(self.instances().filter_map(|member| Some(self.status(member)?.executed)));
+        executed.iter().copied().max().filter(|_| executed.len() >= self.members.quorums().strong())
     }
 
     /// Performs one effect that a member's core asks for.
@@ -55,7 +63,7 @@ impl Cluster {
             Effect::SupplyBlocks { to, from } => self.read_blocks(member, to, from),
             Effect::Report(report) => {
                 self.checkers.reported(self.member_of(member), &report);
-                if self.genesis.standby() {
+                if self.genesis.standby {
                     self.note_pair_report(member, &report);
                 } else if report == Report::Amnesia {
                     let epoch = self.epoch(member);

@@ -34,7 +34,7 @@ impl Cluster {
 
     /// The seat in which `viewer` sees the process `other`, or `None` if it knows no such member.
     pub(super) fn seat_of(&self, other: ReplicaId, viewer: ReplicaId) -> Option<ReplicaId> {
-        if !self.genesis.standby() {
+        if !self.genesis.standby {
             return Some(self.member_of(other));
         }
         let members = &self.nodes[viewer.index()].process.as_ref()?.members;
@@ -53,7 +53,7 @@ impl Cluster {
 
     /// The processes that get what `from` sends to `seat`, or to all members if `seat` is `None`.
     pub(super) fn receivers(&self, from: ReplicaId, seat: Option<ReplicaId>) -> Vec<ReplicaId> {
-        if !self.genesis.standby() {
+        if !self.genesis.standby {
             return seat.map_or_else(|| self.others(from), |seat| self.instances_of(seat));
         }
         let is_meant = |to: &ReplicaId| {

@@ -6,8 +6,8 @@ use crate::replica::{name_of, transport_key, vote_key};
 use quorate_crypto::Signer;
 use quorate_test_signer::TestSigner;
 use quorate_types::{
-    Genesis, GenesisMember, LedgerTime, NamedKey, Number, Operations, Parameters, RegistryMode, ReplicaId,
-    SessionId, SignedTransaction, Transaction,
+    Genesis, GenesisFormat, GenesisMember, LedgerTime, NamedKey, Number, Operations, Parameters,
+    RegistryMode, ReplicaId, SessionId, SignedTransaction, Transaction, rules,
 };
 
 /// The parameters of a simulated cluster.
@@ -18,6 +18,8 @@ pub struct Setup {
     pub allow_crash_only: bool,
     /// Whether two members are a pair (P1).
     pub standby: bool,
+    /// The rules that a genesis of format 3 names. Without them, the genesis has format 1 or 2.
+    pub rules: Option<u32>,
     pub parameters: Parameters,
     pub clients: usize,
 }
@@ -30,6 +32,7 @@ impl Setup {
             faults: None,
             allow_crash_only: n < 4,
             standby: false,
+            rules: None,
             parameters: Parameters { checkpoint_every: 4, window: 8, depth: 4, ..Parameters::default() },
             clients: 4,
         }
@@ -41,6 +44,10 @@ pub(super) fn genesis(setup: &Setup) -> Genesis {
         GenesisMember::new(name_of(id), vote_key(id).public_key(), transport_key(id).public_key())
     };
     Genesis {
+        format: if setup.rules.is_some() { GenesisFormat::V3 } else { GenesisFormat::V1 },
+        rules: setup.rules.unwrap_or(rules::FIRST),
+        standby: setup.standby,
+        changes: Vec::new(),
         name: "simulated".to_owned(),
         created: LedgerTime(EPOCH_MS),
         app: "kv".to_owned(),
@@ -55,7 +62,6 @@ pub(super) fn genesis(setup: &Setup) -> Genesis {
         approvals: 1,
         registry: RegistryMode::Closed,
     }
-    .with_standby(setup.standby)
 }
 
 /// The key of the only operator.

@@ -129,13 +129,13 @@ impl Cluster {
             Message::ViewChange(view_change) => view_change.statement.epoch,
             _ => return false,
         };
-        self.genesis.standby() && Some(epoch) != own
+        self.genesis.standby && Some(epoch) != own
     }
 
     /// The size limits in the epoch of `instance`. They change only if the number of members does.
     fn caps_of(&self, instance: ReplicaId) -> Caps {
         match &self.nodes[instance.index()].process {
-            Some(process) if self.genesis.standby() => Caps::new(&process.members, &self.genesis.parameters),
+            Some(process) if self.genesis.standby => Caps::new(&process.members, &self.genesis.parameters),
             _ => self.caps,
         }
     }
@@ -159,7 +159,7 @@ impl Cluster {
     /// message.
     fn check_sent(&mut self, from: ReplicaId, message: &Message) {
         let incarnation = self.nodes[from.index()].incarnation;
-        if self.genesis.standby() {
+        if self.genesis.standby {
             self.check_pair(from, message);
         } else {
             self.checkers.remembers((from, incarnation), message);
@@ -191,7 +191,7 @@ impl Cluster {
                 process.as_ref().map(|process| &process.host),
             ),
             // A removed member still sends the last messages of its epoch, but never starts again (G4).
-            Err(_) if node.is_outside && self.genesis.standby() => Ok(()),
+            Err(_) if node.is_outside && self.genesis.standby => Ok(()),
             Err(refused) => durability::not_restarted(from, refused),
         };
         self.checkers.note(result);

@@ -28,7 +28,7 @@ fn forgetful() -> Genesis {
         },
         clients: vec![NamedKey { name: "c".to_owned(), key: key(1) }],
         operators: vec![NamedKey { name: "o".to_owned(), key: key(2) }],
-        ..Genesis::new("forgetful", LedgerTime(10_000), (0..4).map(member).collect())
+        ..Genesis::new("forgetful", LedgerTime(10_000), (0..4).map(member).collect()).with_first_rules()
     }
 }
 

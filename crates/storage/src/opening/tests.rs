@@ -43,7 +43,7 @@ struct Old {
 
 impl Old {
     fn new(blocks: u64) -> Self {
-        let mut genesis = Genesis::new("old", LedgerTime(1_000), members(1));
+        let mut genesis = Genesis::new("old", LedgerTime(1_000), members(1)).with_first_rules();
         (genesis.registry, genesis.parameters.checkpoint_every) = (RegistryMode::Open, 8);
         let machine = Machine::genesis(&genesis, applications()).unwrap();
         let mut old =
@@ -223,7 +223,7 @@ fn o7_backups_restores_and_later_reopenings_carry_the_entries() {
     assert!(carry(&data, &backup, ledger).unwrap());
     let identity = Identity { ledger, vote: PublicKey([1; 32]), transport: PublicKey([2; 32]) };
     let fill = |draft: &Path| -> Result<Seq, Box<dyn std::error::Error>> {
-        Ok(restore(&data, draft, (ledger, 256), &mut |_| Ok(()), &mut |_, _| {})?)
+        Ok(restore(&data, draft, (ledger, 256), TreeSizes::TINY, &mut |_| Ok(()), &mut |_, _| {})?)
     };
     DataDirectory::recover_with(&restored, "m0", &identity, fill).unwrap();
     let entry = |folder: &Path, index| Reopened::open(folder, ledger)?.unwrap().entry(b"t", index);

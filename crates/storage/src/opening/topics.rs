@@ -163,7 +163,7 @@ impl Opening<'_> {
         let (epoch, height) = (certificate.epoch, certificate.height);
         let Some(set) = self.state.member_set(epoch) else { return false };
         let Ok(members) = set.members(self.end.ledger, epoch) else { return false };
-        let members = members.with_standby(self.old.standby());
+        let members = members.with_standby(self.old.standby);
         set.after < height
             && self.state.member_set(epoch.next()).is_none_or(|next| height <= next.after)
             && verify_one(&members, &Ed25519Verifier, &Cache::new(0), certificate.clone()).is_ok()

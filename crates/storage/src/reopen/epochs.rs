@@ -61,7 +61,7 @@ impl<'a> Epochs<'a> {
         Handover { header, certificate, next }: &Handover,
         genesis: &Genesis,
     ) -> Option<Members> {
-        let members = next.members(header.ledger, header.epoch.next()).ok()?.with_standby(genesis.standby());
+        let members = next.members(header.ledger, header.epoch.next()).ok()?.with_standby(genesis.standby);
         let is_valid = certificate.header == header_hash(header)
             && members_hash(&members) == header.members_hash
             && self.is_valid(certificate);

@@ -9,7 +9,7 @@ use quorate_types::{CertificateKind, Digest, Epoch, Genesis, GenesisMember, Head
 fn genesis() -> Genesis {
     let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
     let member = |id: u8| GenesisMember::new(format!("node{id}"), key(id), key(100 + id));
-    Genesis::new("steps", LedgerTime(1), (0..4).map(member).collect())
+    Genesis::new("steps", LedgerTime(1), (0..4).map(member).collect()).with_first_rules()
 }
 
 fn checkpoint(header: &Header) -> BlockCertificate {

@@ -38,7 +38,8 @@ impl Admitting {
             let key = |which: usize| signer(usize::MAX - 2 * id - which).public_key();
             GenesisMember::new(format!("r{id}"), key(0), key(1))
         };
-        let genesis = Genesis::new("bench", LedgerTime(CREATED), (0..4).map(member).collect());
+        let genesis =
+            Genesis::new("bench", LedgerTime(CREATED), (0..4).map(member).collect()).with_first_rules();
         let genesis = Genesis { clients: clients.to_vec(), ..genesis };
         let ledger = genesis_ledger_id(&genesis);
         let sign = |number: usize| {

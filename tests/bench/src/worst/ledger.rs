@@ -41,7 +41,7 @@ fn genesis() -> Genesis {
     Genesis {
         registry: RegistryMode::Open,
         operators: vec![NamedKey { name: "operator".to_owned(), key: operator().public_key() }],
-        ..Genesis::new("worst", LedgerTime(CREATED), (0..MEMBERS).map(member).collect())
+        ..Genesis::new("worst", LedgerTime(CREATED), (0..MEMBERS).map(member).collect()).with_first_rules()
     }
 }
 

@@ -6,7 +6,7 @@ import { concatAll, hex, quoted, utf8 } from "./bytes.js";
 import { isStrongKey } from "./curve.js";
 import { Field } from "./field.js";
 import { parsePublicKey, publicKeyText } from "./key-text.js";
-import { short, tag, u8, u16, u32, u64 } from "./layout.js";
+import { long, short, tag, u8, u16, u32, u64 } from "./layout.js";
 import { MAX_MEMBERS, mostFaults, strongQuorum } from "./members.js";
 import { checkParams, paramsBytes, readParams, readTime } from "./params.js";
 import { sha256 } from "./sha256.js";
@@ -19,8 +19,10 @@ import { parseToml } from "./toml.js";
 
 /** @type {readonly RegistryMode[]} In the order of their numbers. */
 export const REGISTRY_MODES = ["closed", "open", "private"];
-// A genesis has the second format if and only if it sets `standby`.
-const [FORMAT, STANDBY_FORMAT] = [1, 2];
+// The second format is the first with `standby`. Only the third has rules and changes.
+const [FIRST_FORMAT, STANDBY_FORMAT, FORMAT] = [1, 2, 3];
+const MAX_CHANGES_BYTES = 256 << 10;
+const LEDGER_FIELDS = /** @type {const} */ (["name", "created", "format", "app", "faults", "allow-crash-only"]);
 const [MAX_NAME_BYTES, MAX_APP_BYTES, MAX_CLIENTS, MAX_OPERATORS] = [64, 32, 100_000, 10_000];
 
 /** A valid genesis. `parseGenesis` makes one. */
@@ -29,11 +31,18 @@ export class Genesis {
   constructor(file) {
     checkFormat(file);
     const tables = file.fields("ledger", "params", "member", "client", "operator", "governance", "registry");
-    const about = tables.ledger.fields("name", "created", "format", "app", "faults", "allow-crash-only", "standby");
+    const about = tables.ledger.fields(...LEDGER_FIELDS, "standby", "rules", "changes");
     /** Whether an epoch with exactly two members is a pair of a primary and a standby. */
     this.standby = about.standby.or(false).flag();
-    if (about.format.u32() !== (this.standby ? STANDBY_FORMAT : FORMAT)) {
-      throw about.format.error(`must be ${STANDBY_FORMAT} with standby = true, and ${FORMAT} without`);
+    this.format = about.format.u32();
+    if (this.format !== FORMAT) checkOlderFormat(about, this.standby);
+    /** The version of the rules with which the ledger begins. */
+    this.rules = about.rules.or(1n).u32();
+    if (this.rules === 0) throw about.rules.error("must be at least 1");
+    /** The changes that block 0 makes, as the payload of a proposal. This package only hashes them. */
+    this.changes = about.changes.or("").bytes();
+    if (this.changes.length > MAX_CHANGES_BYTES) {
+      throw about.changes.error(`has ${this.changes.length} bytes, but at most 256KiB are allowed`);
     }
     this.name = readName(about.name, 1);
     this.createdMs = readTime(about.created);
@@ -72,19 +81,22 @@ export class Genesis {
     const text = (/** @type {string} */ name) => short(utf8(name));
     const keys = (/** @type {readonly NamedKey[]} */ list) => list.flatMap(({ name, key }) => [text(name), key]);
     return concatAll([
-      ...[
-        tag("genesis"),
-        u32(this.standby ? STANDBY_FORMAT : FORMAT),
-        text(this.name),
-        u64(this.createdMs),
-        text(this.app),
-      ],
+      ...[tag("genesis"), u32(this.format), text(this.name), u64(this.createdMs), text(this.app)],
       ...[u16(this.faults), u8(Number(this.allowCrashOnly)), paramsBytes(this.params)],
       ...[u32(this.members.length), ...this.members.flatMap((one) => [text(one.name), one.vote, one.transport])],
       ...[u32(this.clients.length), ...keys(this.clients), u32(this.operators.length), ...keys(this.operators)],
       ...[u16(this.approvals), u8(REGISTRY_MODES.indexOf(this.registry))],
-      ...(this.standby ? [u8(1)] : []),
+      ...(this.format === STANDBY_FORMAT ? [u8(1)] : []),
+      ...(this.format === FORMAT ? [u8(Number(this.standby)), u32(this.rules), long(this.changes)] : []),
     ]);
+  }
+
+  /**
+   * Whether the ledger makes block 1 without waiting for a transaction. Clients then wait for that block (M9).
+   * @returns {boolean}
+   */
+  makesBlock1() {
+    return this.format === FORMAT;
   }
 
   /**
@@ -116,8 +128,24 @@ export class Genesis {
 function checkFormat({ value }) {
   const about = value instanceof Map ? value.get("ledger") : null;
   const format = about instanceof Map ? about.get("format") : null;
-  if (typeof format === "bigint" && format > STANDBY_FORMAT) {
-    throw new LayoutError(`ledger.format is ${format}; this program reads ${FORMAT} and ${STANDBY_FORMAT}`);
+  if (typeof format === "bigint" && format > FORMAT) {
+    throw new LayoutError(`ledger.format is ${format}; this program reads 1 to ${FORMAT}: use a newer version`);
+  }
+  if (format === BigInt(FORMAT) && about instanceof Map && !about.has("rules")) {
+    throw new LayoutError(`ledger.rules is missing, but format ${FORMAT} needs it`);
+  }
+}
+
+/**
+ * @param {Record<"format" | "rules" | "changes", Field>} about
+ * @param {boolean} standby
+ */
+function checkOlderFormat({ format, rules, changes }, standby) {
+  if (rules.value !== undefined || changes.value !== undefined) {
+    throw format.error(`must be ${FORMAT} with rules or changes`);
+  }
+  if (format.u32() !== (standby ? STANDBY_FORMAT : FIRST_FORMAT)) {
+    throw format.error(`must be ${STANDBY_FORMAT} with standby = true, and ${FIRST_FORMAT} without`);
   }
 }
 

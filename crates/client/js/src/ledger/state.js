@@ -81,7 +81,8 @@ export function proveState(core, keys, block, signal) {
 }
 
 /**
- * A linearizable read (X1). Null if a quorum says that there is no block yet, so that the genesis is the state.
+ * A linearizable read (X1). Null if a quorum says that there is no block yet, so that a genesis of format 1 or 2 is
+ * the state.
  * @param {Core} core @param {Uint8Array[]} keys @param {AbortSignal} signal
  */
 export async function currentState(core, keys, signal, atLeast = 0n) {

@@ -218,6 +218,7 @@ const JUDGES = {
   "contracts.json": contracts,
   "expiries.json": (sdk, file, expect) => proofs(sdk, file, expect, ["expiry", "expiries"]),
   "genesis.json": genesis,
+  "genesis-3.json": genesis,
   "merkle.json": merkle,
   "pair.json": pair,
   "receipts.json": (sdk, file, expect) => proofs(sdk, file, expect, ["receipt", "receipts"]),

@@ -347,7 +347,8 @@ fn pair() -> (Council, Joiner) {
     (genesis.faults, genesis.allow_crash_only) = (0, true);
     let standby = &genesis.members[1];
     let standby = Joiner { vote: standby.vote, transport: standby.transport, ..joiner(&standby.name, 40) };
-    let ledger = Ledger::of(genesis.with_standby(true), crate::built_in_applications());
+    let ledger =
+        Ledger::of(quorate_types::Genesis { standby: true, ..genesis }, crate::built_in_applications());
     (Council { ledger, numbers: BTreeMap::new() }, standby)
 }
 
@@ -366,7 +367,7 @@ fn a_promotion_swaps_the_seats_of_a_pair_and_of_nobody_else() {
     let first = members.get(members.primary(quorate_types::View::ZERO)).expect("a member");
     assert_eq!((members.is_pair(), first.store), (true, Some(standby.store)));
 
-    let genesis = council.ledger.genesis.with_standby(false);
+    let genesis = quorate_types::Genesis { standby: false, ..council.ledger.genesis };
     let ledger = Ledger::of(genesis, crate::built_in_applications());
     assert_eq!(Council { ledger, numbers: BTreeMap::new() }.decide(promotion), Err(Refusal::BadName));
 }

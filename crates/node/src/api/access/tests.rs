@@ -15,7 +15,8 @@ fn named(name: &str, number: u16) -> NamedKey {
 
 fn genesis() -> Genesis {
     let member = |id: u8| GenesisMember::new(format!("r{id}"), PublicKey([id; 32]), PublicKey([id + 10; 32]));
-    let mut genesis = Genesis::new("test", LedgerTime(1_000), (1..5).map(member).collect());
+    let mut genesis =
+        Genesis::new("test", LedgerTime(1_000), (1..5).map(member).collect()).with_first_rules();
     genesis.clients =
         (1_000..3_500).map(|number| named(if number % 500 == 0 { "shop" } else { "till" }, number)).collect();
     genesis.operators = [("ann", 1), ("bob", 2)].map(|(name, number)| named(name, number)).into();

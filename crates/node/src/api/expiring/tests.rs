@@ -17,8 +17,10 @@ fn machine(keys: &[(&str, u64)]) -> Machine {
 fn machine_with(keys: &[(&str, u64)], later: Option<(u64, Vec<Operation>)>) -> Machine {
     let member = |id: u8| GenesisMember::new(format!("r{id}"), PublicKey([id; 32]), PublicKey([id + 10; 32]));
     let members = (1..5).map(member).collect();
-    let genesis =
-        Genesis { registry: RegistryMode::Open, ..Genesis::new("test", LedgerTime(1_000), members) };
+    let genesis = Genesis {
+        registry: RegistryMode::Open,
+        ..Genesis::new("test", LedgerTime(1_000), members).with_first_rules()
+    };
     let mut machine = Machine::genesis(&genesis, built_in_applications()).unwrap();
     let put = |(key, lasts_ms): &(&str, u64)| {
         let key = key.as_bytes().to_vec();

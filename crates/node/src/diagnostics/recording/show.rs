@@ -64,7 +64,7 @@ pub fn show(path: &Path) -> Result<Shown, ReplayError> {
     let (version, genesis_text, (epoch, seats), (member, _), _, at) = start;
     let trust = trusted(version, &genesis_text)?;
     let members = seats.members(trust.ledger(), epoch).map_err(|error| malformed(0, error.to_string()))?;
-    let members = members.with_standby(trust.genesis().standby());
+    let members = members.with_standby(trust.genesis().standby);
     let caps = Caps::new(&members, &trust.genesis().parameters);
     let mut inputs = Vec::new();
     while let Some((at, kind, payload)) = frames.next(decode::<InputFrame>)? {

@@ -61,7 +61,7 @@ impl Replicas {
         let genesis = Genesis {
             clients: (0..CLIENTS).map(named).collect(),
             operators: vec![named(OPERATOR)],
-            ..Genesis::new("test", NOW, (0..4).map(member).collect())
+            ..Genesis::new("test", NOW, (0..4).map(member).collect()).with_first_rules()
         };
         let log = MemoryLog::default();
         let mut replicas = Self {

@@ -93,7 +93,7 @@ pub(super) fn run_until_cut(
     let heard = cluster.reports.len();
     // A primary that restarts gives up its view (V11).
     if let Some(status) =
-        cluster.status(victim).filter(|_| aim == Aim::ViewChange && !cluster.genesis.standby())
+        cluster.status(victim).filter(|_| aim == Aim::ViewChange && !cluster.genesis.standby)
     {
         cluster.kill(status.primary);
         before.pair.run.restart(status.primary);
@@ -114,7 +114,7 @@ pub(super) fn run_until_cut(
     let run = &mut before.pair.run;
     let cluster = &run.cluster;
     let events = [
-        ("with a pair", cluster.genesis.standby()),
+        ("with a pair", cluster.genesis.standby),
         ("with a Byzantine member", !draw.liars.is_empty()),
         ("with a view change", cluster.reports.iter().any(|(_, it)| matches!(it, Event::ViewActive { .. }))),
         ("with a cut inside a view change", run.in_view_change()),
@@ -131,7 +131,7 @@ impl Before<'_, '_> {
     fn step(&mut self, mut cuts: impl FnMut(&Cluster) -> bool) -> Result<bool, Box<Failure>> {
         self.pair.run.inject_faults();
         self.strike();
-        if self.pair.run.cluster.genesis.standby() {
+        if self.pair.run.cluster.genesis.standby {
             self.pair.operate();
         } else {
             self.pair.run.change_members();
@@ -182,7 +182,7 @@ impl Before<'_, '_> {
                 }
                 run.restart(victim);
             }
-            None if is_due && !cluster.genesis.standby() && cluster.is_up(victim) => {
+            None if is_due && !cluster.genesis.standby && cluster.is_up(victim) => {
                 let (members, is_settled) = cluster.latest_members();
                 let member = members.get(victim).expect("a machine keeps its seat");
                 if is_settled && !cluster.is_admitted(member) && !run.clients.awaits_governance() {

@@ -111,7 +111,7 @@ impl Truth<'_> {
             .map(Epoch::new)
             .map_while(|epoch| state.member_set(epoch)?.members(end.header.ledger, epoch).ok());
         sets.filter(|members| members.after() <= end.header.height)
-            .map(|it| it.with_standby(genesis.standby()))
+            .map(|it| it.with_standby(genesis.standby))
             .collect()
     }
 

@@ -37,7 +37,8 @@ impl Replica {
     fn new(members: u8, is_pruned: bool) -> Self {
         let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
         let member = |id: u8| GenesisMember::new(format!("node{id}"), key(id), key(100 + id));
-        let mut genesis = Genesis::new("repairs", LedgerTime(1), (0..members).map(member).collect());
+        let mut genesis =
+            Genesis::new("repairs", LedgerTime(1), (0..members).map(member).collect()).with_first_rules();
         (genesis.parameters.checkpoint_every, genesis.parameters.window) = (8, 16);
         genesis.allow_crash_only = members == 1;
         let replica = Self { genesis, disks: SimulatedDisks::default(), is_alone: false, read_last: None };

@@ -27,7 +27,7 @@ impl Verifier for Trusting {
 fn genesis() -> Genesis {
     let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]).public_key();
     let member = |id: u8| GenesisMember::new(format!("node{id}"), key(id), key(100 + id));
-    let mut genesis = Genesis::new("epochs", LedgerTime(1), (0..4).map(member).collect());
+    let mut genesis = Genesis::new("epochs", LedgerTime(1), (0..4).map(member).collect()).with_first_rules();
     genesis.clients = vec![NamedKey { name: "client".to_owned(), key: key(50) }];
     (genesis.parameters.checkpoint_every, genesis.parameters.window) = (LAST, 2 * LAST);
     genesis

@@ -4,7 +4,7 @@ use crate::backup::Backup;
 use crate::disk::RealDisk;
 use crate::reopen::{End, ReopenError, Scratch, Search, Source, find_end, seal};
 use crate::steps::append_executed;
-use crate::{BlockStore, DataDirectory, Handovers, Identity, SegmentedLog, StateStore, migration};
+use crate::{BlockStore, DataDirectory, Handovers, Identity, SegmentedLog, StateStore};
 use quorate_crypto::{HashedBatch, Signer, genesis_ledger_id};
 use quorate_ledger::tree::TreeSizes;
 use quorate_ledger::{Machine, Program, StateProof, applications};
@@ -75,11 +75,12 @@ impl Ledger {
             let transport = TestSigner::named(&format!("transport {id}")).public_key();
             GenesisMember::new(format!("node{id}"), key(id).public_key(), transport)
         };
-        let mut genesis = Genesis::new(name, LedgerTime(CREATED), (0..members).map(member).collect());
+        let mut genesis =
+            Genesis::new(name, LedgerTime(CREATED), (0..members).map(member).collect()).with_first_rules();
         (genesis.parameters.checkpoint_every, genesis.parameters.window) = (EVERY, 2 * EVERY);
         (genesis.clients, genesis.operators) = (vec![named("client")], vec![named("operator")]);
         (genesis.parameters.depth, genesis.approvals, genesis.allow_crash_only) = (EVERY, 1, members < 4);
-        let genesis = genesis.with_standby(members == 2);
+        genesis.standby = members == 2;
         Self {
             id: genesis_ledger_id(&genesis),
             genesis,
@@ -223,7 +224,7 @@ impl Ledger {
     }
 
     pub(super) fn fill(&self, path: &Path, member: u16, holds: &Holds) {
-        let mut directory = self.open(path, member);
+        let directory = self.open(path, member);
         let disk = |path: PathBuf| RealDisk::open(&path).unwrap();
         let store =
             StateStore::open(Arc::new(disk(directory.state().unwrap())), self.id, TreeSizes::TINY).unwrap();
@@ -265,7 +266,6 @@ impl Ledger {
         let (mut log, _) = SegmentedLog::open_with(disk(directory.log()), self.id, 16 << 10).unwrap();
         [anchor].iter().chain(&holds.log).try_for_each(|record| log.append(record)).unwrap();
         log.sync().and_then(|()| log.mark_synced()).unwrap();
-        migration::finish(&mut directory, false).unwrap();
     }
 
     /// A backup with the blocks up to `height`.

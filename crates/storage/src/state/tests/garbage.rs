@@ -20,7 +20,8 @@ struct Renewals {
 impl Renewals {
     fn on(store: &StateStore) -> Self {
         let member = |id: u8| GenesisMember::new(format!("r{id}"), PublicKey([id; 32]), PublicKey([!id; 32]));
-        let genesis = Genesis::new("test", LedgerTime(1_000), (1..5).map(member).collect());
+        let genesis =
+            Genesis::new("test", LedgerTime(1_000), (1..5).map(member).collect()).with_first_rules();
         let genesis = Genesis { registry: RegistryMode::Open, ..genesis };
         let machine = Machine::genesis_in(&genesis, built_in_applications(), store.empty_tree()).unwrap();
         let mut ledger = Self { genesis, machine };

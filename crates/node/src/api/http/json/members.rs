@@ -106,7 +106,7 @@ impl Member {
 impl NextEpoch {
     fn of(epoch: Epoch, MemberSet { after, faults, seats }: MemberSet, genesis: &Genesis) -> Self {
         let quorums = u16::try_from(seats.len()).ok().and_then(|count| Quorums::declared(count, faults).ok());
-        let is_pair = genesis.standby() && seats.len() == 2;
+        let is_pair = genesis.standby && seats.len() == 2;
         Self {
             epoch: epoch.get(),
             from_height: after.next().get(),
