@@ -18,8 +18,6 @@ const HEAD_START: Duration = Duration::from_secs(1);
 /// A NAT may hold a stale route for this node's port, which each attempt keeps alive. After this long, the
 /// node uses its pauses to try from other ports.
 const OTHER_PORTS_AFTER: Duration = Duration::from_secs(30);
-/// With these words, releases up to 0.2 refuse a higher member's connection. That is no fault to report.
-const OLD_REFUSAL: &str = "the member with the lower index must open the connection";
 
 /// Dials `peer` whenever there is no link to it, until the endpoint closes.
 pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaId) {
@@ -50,10 +48,8 @@ pub(crate) async fn dial(endpoint: Endpoint, shared: Arc<Shared>, peer: ReplicaI
         let failed = match connected {
             Some(Ok(connection)) => {
                 let served = serve(shared.clone(), peer, connection.clone(), true).await;
-                let closed = connection.close_reason().map(|closed| closed.to_string());
-                let old_refusal = closed.filter(|closed| closed.contains(OLD_REFUSAL));
                 let address = plain(connection.remote_address());
-                served.err().map(|why| format!("{address}: {}", old_refusal.unwrap_or(why)))
+                served.err().map(|why| format!("{address}: {why}"))
             }
             Some(Err(why)) => Some(why),
             None => {
@@ -104,7 +100,7 @@ impl Failures {
             return None;
         }
         self.reported = Some(reason.clone());
-        Some(reason).filter(|reason| !reason.contains(OLD_REFUSAL))
+        Some(reason)
     }
 }
 
@@ -208,6 +204,5 @@ mod tests {
         assert_eq!(add("unknown host", HANDSHAKE_TIMEOUT).as_deref(), Some("unknown host"));
         assert_eq!(add("unknown host", HANDSHAKE_TIMEOUT + second), None);
         assert_eq!(add("no answer", HANDSHAKE_TIMEOUT + second).as_deref(), Some("no answer"));
-        assert_eq!(add(&format!("10.0.0.1:7238: {OLD_REFUSAL}"), HANDSHAKE_TIMEOUT + second), None);
     }
 }

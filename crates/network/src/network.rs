@@ -93,8 +93,8 @@ pub enum NetworkEvent {
         /// Whether the peer closed the connection in order to shut down or to begin another epoch.
         stopped: bool,
     },
-    /// The peer has a higher index, and this node has been unable to reach it for several
-    /// seconds. The event repeats if the reason changes.
+    /// This node has been unable to reach the peer for several seconds. The event repeats
+    /// if the reason changes.
     Unreachable {
         peer: ReplicaId,
         reason: String,

@@ -93,7 +93,7 @@ pub enum Suspicion {
     Silence,
     /// Two statements of the primary contradict each other.
     Misbehaviour,
-    /// The primary's proposals have bad timestamps. Only releases up to 0.3.0 give this reason.
+    /// The primary's proposals have bad timestamps. No replica gives this reason, but it keeps its number.
     BadTime,
     /// The replica restarted during this view, and may have sent PREPAREs that never reached its
     /// log. To avoid contradicting itself, it sends no new PREPARE for any slot in which it may

@@ -1,7 +1,7 @@
 //! Writes a long ledger straight to disk, with the execution and the stores of a node, but without the
 //! protocol. Each block has one transaction and a certificate, as under a light load.
 //!
-//! The first blocks raise the rules to the newest version. The next one sets all keys, and appends the only
+//! The first blocks raise the rules, unless they are the newest. The next one sets all keys, and appends the only
 //! entry of a topic. All others overwrite one key each, except that the last block of an epoch gives a
 //! member new keys. So the size of the state does not depend on the number of blocks.
 
@@ -122,7 +122,7 @@ impl Sender {
 fn write_stores(testnet: &Path, history: &Path, blocks: u64, epochs: u64) -> Fallible<u64> {
     let trust = TrustRoot::read_file(testnet.join("genesis.toml"))?;
     let (genesis, ledger) = (trust.genesis(), trust.ledger());
-    if genesis.app != operation::APP || genesis.approvals != 1 || genesis.standby() {
+    if genesis.app != operation::APP || genesis.approvals != 1 || genesis.standby {
         return Err("create the testnet without --app, --operators and --standby".into());
     }
     let every = genesis.parameters.checkpoint_every;
@@ -205,6 +205,6 @@ fn write_stores(testnet: &Path, history: &Path, blocks: u64, epochs: u64) -> Fal
         stable_checkpoint: checkpoint.clone(),
         local_checkpoint: checkpoint,
     }])?;
-    members.store((&mut log, &mut block_store), header.time, machine.versions())?;
+    members.store(header.time, machine.versions())?;
     Ok(last)
 }

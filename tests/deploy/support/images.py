@@ -23,7 +23,7 @@ def save(engine: Engine, archive: Path) -> None:
     """The program under test has the tags of this chart, of a released one, and of a test's own values."""
     with engine.checkout() as terminal:
         version = terminal("quorate --version").split()[1]
-        program = [f"{REGISTRY}/quorate:{tag}" for tag in (version, "0.2.0", "1")]
+        program = [f"{REGISTRY}/quorate:{tag}" for tag in {version, "0.4.0", "1"}]
         pause, shell = f"{REGISTRY}/pause:1", "debian:bookworm-slim"
         terminal(f"""
             docker build --quiet --file deploy/docker/Dockerfile --tag {" --tag ".join(program)} .

@@ -6,7 +6,7 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 
 /// The commands that talk to no ledger of the user's choice, and sign with no key of the user's.
-const SELF_CONTAINED: [&str; 18] = [
+const SELF_CONTAINED: [&str; 17] = [
     "dev",
     "testnet",
     "setup",
@@ -19,7 +19,6 @@ const SELF_CONTAINED: [&str; 18] = [
     "contract test",
     "node run",
     "node check",
-    "node downgrade",
     "explain",
     "schema",
     "completions",

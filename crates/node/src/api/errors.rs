@@ -1,5 +1,4 @@
-//! Builds every gRPC error of a node, with its cause in the details. Released clients read some of the
-//! sentences here instead, so a test pins those.
+//! Builds every gRPC error of a node, with its cause in the details.
 
 pub(crate) use quorate_api::Reason;
 

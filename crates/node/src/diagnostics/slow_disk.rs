@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// The first words of the alarm about a slow disk.
-pub const SLOW_DISK: &str = "the disk is slow";
+const SLOW_DISK: &str = "the disk is slow";
 /// A sync is slow if it takes longer than this. If half of the last [`SYNCS`] syncs were slow, the
 /// node raises an alarm.
 const LIMIT: Duration = Duration::from_millis(100);

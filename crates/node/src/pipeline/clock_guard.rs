@@ -4,16 +4,13 @@
 //! back. So when they disagree about a leap, the earlier one counts.
 
 use crate::pipeline::channel::lock;
-use crate::pipeline::rules::has_feature;
 use quorate_system::wall_ms;
 use quorate_types::LedgerTime;
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-/// Follows the release number in the version text of a program that tells and hears clocks.
-pub(crate) const FEATURE: &str = "+clock";
-/// How the primary's alarm begins. Released commands recognise the alarm by this text.
-pub const CLOCK_LEAP: &str = "this machine's clock has made a leap that the standby's has not";
+/// How the primary's alarm begins.
+const CLOCK_LEAP: &str = "this machine's clock has made a leap that the standby's has not";
 
 const TAG: &[u8; 4] = b"CLK!";
 /// The primary follows a step of up to this size without asking.
@@ -23,10 +20,6 @@ const LEAP_MS: u64 = 3_600_000;
 const BEHIND_MS: u64 = 120_000;
 /// How long a primary that starts after a leap waits for the standby's clock.
 const START_WAIT: Duration = Duration::from_secs(5);
-
-pub(crate) fn is_understood_by(version: &str) -> bool {
-    has_feature(version, FEATURE)
-}
 
 /// The frame with which a standby tells its clock.
 pub(crate) fn frame() -> Vec<u8> {
@@ -62,7 +55,7 @@ struct Evidence {
     reached: Option<Reading>,
     /// The standby's clock. It outlasts the link, or a restart of the standby would let a leap through.
     standby: Option<Reading>,
-    /// Whether the standby has told its clock, or has a program that never will.
+    /// Whether the standby has told its clock.
     has_answer: bool,
     is_held: bool,
 }
@@ -108,16 +101,6 @@ impl ClockGuard {
     pub(crate) fn executed(&self, time: LedgerTime) {
         if let Some(evidence) = &self.evidence {
             lock(evidence).ledger_ms = time.0;
-        }
-    }
-
-    /// Notes that a peer has connected with the version text `version`.
-    pub(crate) fn connected(&self, version: &str) {
-        if let Some(evidence) = self.evidence.as_ref().filter(|_| !is_understood_by(version)) {
-            let mut evidence = lock(evidence);
-            // This program could never correct what an earlier one has told.
-            (evidence.has_answer, evidence.standby) = (true, None);
-            self.answered.notify_all();
         }
     }
 

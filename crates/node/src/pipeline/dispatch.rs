@@ -100,6 +100,7 @@ impl Dispatcher {
                 }
             }
             Action::Install(fetched) => post(&self.execution, ExecutionInput::Install(fetched)),
+            Action::CatchUp => self.shared.must_catch_up.notify_one(),
             Action::Answer { token, answer } => {
                 if matches!(answer, Answer::Refused(Refusal { over_budget: true, .. })) {
                     self.shared.metrics.over_budget();

@@ -23,9 +23,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 use wire::{Ask, Frame, Piece};
 
-pub use gap::HISTORY_GAP;
 pub(crate) use gap::{Fork, KeptAhead};
-pub(crate) use wire::{ENTRIES_FEATURE, FEATURE};
 
 /// How many bytes a second a replica fetches or rewrites, and how many it sends to each peer.
 const BYTES_PER_SECOND: u32 = 16 << 20;
@@ -47,8 +45,8 @@ struct Mail {
     is_stopped: bool,
     /// Whether the block store may have a new gap.
     has_news: bool,
-    /// The connected peers, each with its version text.
-    peers: BTreeMap<ReplicaId, String>,
+    /// The connected peers.
+    peers: BTreeSet<ReplicaId>,
     /// The peers that have connected since the keeper last looked.
     arrived: BTreeSet<ReplicaId>,
     /// The latest request of each peer.
@@ -112,10 +110,9 @@ impl History {
         self.change(|mail| (mail.has_news, mail.gap.first) = (true, height.next()));
     }
 
-    /// Records that `peer` has connected with the version text `version`.
-    pub(crate) fn connected(&self, peer: ReplicaId, version: &str) {
+    pub(crate) fn connected(&self, peer: ReplicaId) {
         self.change(|mail| {
-            mail.peers.insert(peer, version.to_owned());
+            mail.peers.insert(peer);
             mail.arrived.insert(peer);
             mail.unasked.insert(peer);
         });

@@ -50,11 +50,10 @@ pub(crate) async fn run(
             NetworkEvent::PeerUp { peer, name, version } => {
                 tracing::info!(event = "peer_up", peer = name, version, "{name} connected");
                 shared.peer_faults.connected(peer);
-                shared.history.connected(peer, &version);
-                shared.marks.connected(peer, &version);
-                shared.voters.connected(peer, &version);
-                shared.clock.connected(&version);
-                primary = (shared.is_standby() && clock_guard::is_understood_by(&version)).then_some(peer);
+                shared.history.connected(peer);
+                shared.marks.connected(peer);
+                shared.voters.connected(peer);
+                primary = shared.is_standby().then_some(peer);
                 tell_clock(primary);
                 post(core, CoreInput::Event(Event::PeerUp(peer)));
             }

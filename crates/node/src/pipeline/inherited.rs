@@ -14,10 +14,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 
-/// How the alarm about a damaged `reopened.redb` begins. Released commands recognise it by this text.
-pub const OLD_ENTRIES_DAMAGED: &str = "it cannot read the topic entries from before the reopening";
+/// How the alarm about a damaged `reopened.redb` begins.
+const OLD_ENTRIES_DAMAGED: &str = "it cannot read the topic entries from before the reopening";
 /// How the alarm about a missing or incomplete `reopened.redb` begins.
-pub const OLD_ENTRIES_MISSING: &str = "it lacks topic entries from before the reopening";
+const OLD_ENTRIES_MISSING: &str = "it lacks topic entries from before the reopening";
 /// With this file in the data directory, an operator accepts that the missing or damaged entries are lost.
 const GIVEN_UP: &str = "reopened.lost";
 

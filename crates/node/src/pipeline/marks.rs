@@ -24,7 +24,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 use wire::Frame;
 
 pub(crate) use relay::RelayTurn;
-pub(crate) use wire::FEATURE;
 
 /// The least time between the beginnings of two rounds, and between two marks for one peer. It
 /// limits the signatures that a client, or a faulty member, can demand.
@@ -96,8 +95,8 @@ pub(crate) struct Marks {
 
 #[derive(Default)]
 struct Mail {
-    /// The connected peers, and whether each one understands the frames of [`wire`].
-    peers: BTreeMap<ReplicaId, bool>,
+    /// The connected peers.
+    peers: BTreeSet<ReplicaId>,
     /// The latest requests of each peer.
     asks: BTreeMap<ReplicaId, VecDeque<Nonce>>,
     /// The nonce of the latest round, and each peer's latest answer to it.
@@ -109,9 +108,8 @@ struct Mail {
 }
 
 impl Marks {
-    /// Records that `peer` has connected with the version text `version`.
-    pub(crate) fn connected(&self, peer: ReplicaId, version: &str) {
-        lock(&self.mail).peers.insert(peer, wire::is_understood_by(version));
+    pub(crate) fn connected(&self, peer: ReplicaId) {
+        lock(&self.mail).peers.insert(peer);
     }
 
     pub(crate) fn disconnected(&self, peer: ReplicaId) {
@@ -165,11 +163,10 @@ impl Marks {
         if let Some(primary) = members.get(members.primary(View::ZERO)).filter(|_| members.is_pair()) {
             return format!("the primary, {}, must report its last block, but has not", primary.name);
         }
-        let silent = members.iter().filter(|(id, _)| !mail.marked.contains(id)).map(|(id, member)| {
-            let is_older = mail.peers.get(&id) == Some(&false);
-            let note = if is_older { " (its program is too old for such reads: upgrade it)" } else { "" };
-            format!("{}{note}", member.name)
-        });
+        let silent = members
+            .iter()
+            .filter(|(id, _)| !mail.marked.contains(id))
+            .map(|(_, member)| member.name.as_str());
         format!(
             "{} members must report their last block, but there is no answer from {}",
             members.quorums().strong(),
@@ -258,12 +255,15 @@ impl Marks {
         }
     }
 
-    /// Sends `nonce` to the peers that can answer and are not `marked`, and returns them.
+    /// Sends `nonce` to the connected peers that are not `marked`, and returns them.
     fn ask(&self, replica: &impl Replica, nonce: Nonce, marked: &BTreeSet<ReplicaId>) -> BTreeSet<ReplicaId> {
         let peers = lock(&self.mail).peers.clone();
         let is_needed = |peer: &ReplicaId| replica.trust().members().counts(*peer) && !marked.contains(peer);
-        let able = peers.into_iter().filter(|(peer, understands)| *understands && is_needed(peer));
-        able.map(|(peer, _)| peer).inspect(|peer| replica.send(*peer, Frame::Ask(nonce).encode())).collect()
+        peers
+            .into_iter()
+            .filter(is_needed)
+            .inspect(|peer| replica.send(*peer, Frame::Ask(nonce).encode()))
+            .collect()
     }
 }
 

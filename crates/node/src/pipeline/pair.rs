@@ -10,9 +10,8 @@ use quorate_types::{Members, ReplicaId, View};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// How the standby's alarm about the primary's clock begins. Released commands recognise the alarm by
-/// this text.
-pub const PRIMARY_CLOCK: &str = "the primary's clock is ahead of this machine's";
+/// How the standby's alarm about the primary's clock begins.
+const PRIMARY_CLOCK: &str = "the primary's clock is ahead of this machine's";
 
 /// How long the alarm outlasts the latest block with a wrong time.
 const ALARM_TIME: Duration = Duration::from_secs(600);

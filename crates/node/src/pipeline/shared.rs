@@ -122,6 +122,8 @@ pub(crate) struct Shared {
     /// Whether the data directory is sealed, so that the node only serves as an archive (O1).
     pub(crate) is_sealed: bool,
     pub(crate) marks: Marks,
+    /// Notified when the host must know that its state is current.
+    pub(crate) must_catch_up: Notify,
     pub(crate) voters: Voters,
     /// Says which certificate files the node cannot use, and why.
     pub(crate) ignored_certificates: Mutex<Vec<String>>,
@@ -186,6 +188,7 @@ impl Shared {
             ignored_certificates: Mutex::default(),
             history: History::default(),
             marks: Marks::default(),
+            must_catch_up: Notify::new(),
             signer: parts.signer,
             clock,
             primary_clock: ClockAlarm::default(),

@@ -4,7 +4,6 @@
 //! peers. A faulty one can only lie about itself.
 
 use crate::pipeline::channel::lock;
-use crate::pipeline::rules::has_feature;
 use crate::pipeline::shared::{Published, Shared};
 use quorate_network::{Network, Stream};
 use quorate_pbft::Phase;
@@ -15,8 +14,6 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-/// Follows the release number in the version text of a program that tells and hears this.
-pub(crate) const FEATURE: &str = "+votes";
 const VOTES: &[u8] = b"VOT+";
 const ABSTAINS: &[u8] = b"VOT-";
 /// A shorter pause in a member's voting, as for a change of view, is not worth telling.
@@ -28,19 +25,16 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// What the peers say about themselves.
 #[derive(Default)]
 pub(crate) struct Voters {
-    /// Whether each connected peer with the [`FEATURE`] abstains. The other peers pass for voters.
+    /// Whether each connected peer abstains.
     abstains: Mutex<BTreeMap<ReplicaId, bool>>,
     /// There is a new peer to tell, or a new phase to tell of.
     pub(super) news: Notify,
 }
 
 impl Voters {
-    pub(crate) fn connected(&self, peer: ReplicaId, version: &str) {
-        self.disconnected(peer);
-        if has_feature(version, FEATURE) {
-            lock(&self.abstains).insert(peer, false);
-            self.news.notify_one();
-        }
+    pub(crate) fn connected(&self, peer: ReplicaId) {
+        lock(&self.abstains).insert(peer, false);
+        self.news.notify_one();
     }
 
     pub(crate) fn disconnected(&self, peer: ReplicaId) {
@@ -111,12 +105,12 @@ mod tests {
     #[test]
     fn a_peer_abstains_only_while_it_says_so() {
         let (voters, peer) = (Voters::default(), ReplicaId::new(1));
-        voters.connected(peer, "0.4.0+votes+history rules/7");
+        voters.connected(peer);
         assert!(!voters.abstains(peer) && !voters.receive(peer, b"VOT-?"));
         assert!(voters.receive(peer, ABSTAINS) && voters.abstains(peer));
         assert!(voters.receive(peer, VOTES) && !voters.abstains(peer));
         voters.receive(peer, ABSTAINS);
-        voters.connected(peer, "0.3.0+history rules/7");
-        assert!(lock(&voters.abstains).is_empty(), "an older program would call the frame malformed");
+        voters.connected(peer);
+        assert!(!voters.abstains(peer), "what a peer has said ends with its link");
     }
 }

@@ -102,13 +102,11 @@ impl<S: Signer> Replica<S> {
         true
     }
 
-    /// V8: the NEW-VIEW that names `named`, with the VIEW-CHANGEs that the STATUS of peer `to` lacks. Releases up
-    /// to 0.3.0 send no STATUS with their FETCH. They ask for the first VIEW-CHANGE, and get all.
+    /// V8: the NEW-VIEW that names `named`, with the VIEW-CHANGEs that the STATUS of peer `to` lacks.
     fn fetched_new_view(&self, to: ReplicaId, named: (ReplicaId, Digest)) -> Option<Arc<NewView>> {
         let accepted = self.view.new_view()?;
         let Statement::NewView { chosen, .. } = &accepted.statement.statement else { return None };
-        let is_first = chosen.iter().position(|one| *one == named)? == 0;
-        let status = self.peers.status.get(&to).filter(|_| !is_first);
-        Some(without(accepted, status.map_or(0, |status| held_for(accepted, status))))
+        let held = self.peers.status.get(&to).map_or(0, |status| held_for(accepted, status));
+        chosen.contains(&named).then(|| without(accepted, held))
     }
 }

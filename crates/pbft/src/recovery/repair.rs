@@ -251,7 +251,7 @@ impl<S: Signer> Replica<S> {
                 let left_out = match turn.owes_view_changes(accepted.view()) {
                     None => u128::MAX,
                     Some(owed) if owed < self.view.timeout() => held_for(accepted, status),
-                    // The STATUS of a release up to 0.3.0 also counts a VIEW-CHANGE other than the named one.
+                    // What its STATUS lacks has not helped the peer for a whole timeout.
                     Some(_) => 0,
                 };
                 out.send(to, Message::NewView(without(accepted, left_out)));

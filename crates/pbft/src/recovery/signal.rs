@@ -1,5 +1,7 @@
 //! The streams of a link, and how two replicas tell each other what is on them (R3, R4).
 
+// Until 0.6: signals travel in the numbers of PINGs, since release 0.4 knows no notices for them.
+
 use quorate_types::{Message, Monotonic, Notice, Seq, View};
 
 /// Which of a connection's streams carries a message. Votes have a stream of their own, so that a

@@ -172,7 +172,8 @@ impl<S: Signer> Replica<S> {
         let (primary, last) = (new_view.statement.signer, chosen.last().copied());
         hit("a NEW-VIEW waits for its VIEW-CHANGEs");
         self.view.keep_pending(Arc::new(new_view));
-        // The STATUS says which are missing. A FETCH for the first one would bring all.
+        // The STATUS says which are missing.
+        // Until 0.6: name the last one, since release 0.4 answers a FETCH for the first one with all.
         if !known && let Some((sender, digest)) = last {
             out.send(primary, Message::Notice(Notice::Status(self.own_status())));
             out.send(primary, Message::Notice(Notice::Fetch(Fetch::ViewChange { sender, digest })));

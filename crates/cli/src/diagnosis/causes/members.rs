@@ -39,7 +39,7 @@ impl Snapshot<'_> {
             ),
             "starting" => self.of_starting(member, waits),
             "learner" if kind == why::ADMITTED => (format!("{name} {why}"), "wait".to_owned()),
-            "learner" => (format!("{name} does not vote: {why}"), self.learner_fix(&kind)),
+            "learner" => (format!("{name} does not vote: {why}"), self.learner_fix(kind)),
             "view-change" if self.voting() >= self.quorum => {
                 let cause = format!(
                     "{name} {why}, while the others vote in an earlier view; once the maximum view \

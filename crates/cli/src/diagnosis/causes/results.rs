@@ -22,9 +22,9 @@ impl Snapshot<'_> {
             let version = waits.status.as_ref().map_or("", |status| &status.version);
             versions.entry(version).or_default().push(member);
         }
-        #[expect(deprecated, reason = "older nodes send only the old fields")]
-        let room =
-            |status: &v1::Status| status.base.saturating_add(self.window).saturating_sub(status.executed);
+        let room = |status: &v1::Status| {
+            status.stable_checkpoint.saturating_add(self.window).saturating_sub(status.executed)
+        };
         let mut cause = format!(
             "{}; no side is a quorum; blocks that still fit into the window: {}",
             results.text(),

@@ -54,10 +54,6 @@ fn p8_only_a_primary_whose_standby_tells_its_clock_is_held() {
     let [primary, other] = [true, false].map(|is_primary| ClockGuard::new(is_primary, LedgerTime(1)));
     assert!(!primary.receive(&told[..11]) && !primary.receive(&[&told[..], &[0]].concat()));
     assert!(primary.receive(&told) && other.receive(&told));
-    primary.connected(&crate::pipeline::rules::version_text("kv"));
     assert!(primary.now_ms() < YEAR && primary.alarm().is_some());
-    primary.connected("0.2.0+marks+history rules/6");
-    for guard in [primary, other] {
-        assert!(guard.now_ms() > YEAR && guard.alarm().is_none());
-    }
+    assert!(other.now_ms() > YEAR && other.alarm().is_none());
 }

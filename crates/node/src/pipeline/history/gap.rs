@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Instant;
 
-/// How the alarm about a gap begins. Released commands recognise the alarm by this text.
-pub const HISTORY_GAP: &str = "its history has a gap";
+/// How the alarm about a gap begins.
+const HISTORY_GAP: &str = "its history has a gap";
 
 /// The most file numbers that the alarm lists.
 const LISTED_FILES: usize = 4;

@@ -8,13 +8,12 @@ mod own_blocks;
 mod repairing;
 
 use super::gap::{Gap, Obstacle, Progress};
-use super::wire::{Ask, FEATURE, Frame, PIECE_BYTES, Subject};
+use super::wire::{Ask, Frame, PIECE_BYTES, Subject};
 use super::{BYTES_PER_SECOND, Mail};
 use crate::diagnostics::fatal::disk_failed;
 use crate::pipeline::channel::{Sender, lock};
 use crate::pipeline::disk_space::free_bytes;
 use crate::pipeline::inputs::{CoreInput, ExecutionInput};
-use crate::pipeline::rules::has_feature;
 use crate::pipeline::shared::Shared;
 use quorate_crypto::header_hash;
 use quorate_network::Network;
@@ -301,11 +300,9 @@ impl HistoryKeeper {
         true
     }
 
-    /// The connected peers whose programs have `feature`, in the order in which they should be asked.
-    fn peers_with(&self, feature: &str) -> Vec<ReplicaId> {
-        let mail = lock(&self.shared.history.mail);
-        let fitting = mail.peers.iter().filter(|(_, version)| has_feature(version, feature));
-        let mut peers: Vec<_> = fitting.map(|(peer, _)| *peer).collect();
+    /// The connected peers, in the order in which they should be asked.
+    fn peers(&self) -> Vec<ReplicaId> {
+        let mut peers = Vec::from_iter(lock(&self.shared.history.mail).peers.iter().copied());
         peers.sort_by_key(|peer| self.turns.get(peer).copied());
         peers
     }
@@ -330,7 +327,7 @@ impl HistoryKeeper {
             history.change(|mail| (mail.awaited, mail.piece) = (Some((peer, id)), None));
             Frame::Ask(Ask { id, subject: subject.clone(), offset: answer.len() }).send(&self.network, peer);
             let until = began + timeout + Duration::from_secs(answer.len() as u64) / (1 << 20);
-            let is_over = |mail: &Mail| mail.piece.is_some() || !mail.peers.contains_key(&peer);
+            let is_over = |mail: &Mail| mail.piece.is_some() || !mail.peers.contains(&peer);
             let piece = history.wait(until, is_over).ok_or_else(stopping)?.piece.take();
             let Some(piece) = piece else { return Ok(None) };
             answer.extend_from_slice(&piece.bytes);
@@ -389,7 +386,7 @@ impl Keeper<RealDisk> for HistoryKeeper {
         if lock(&self.shared.history.mail).peers.is_empty() && !unheard.is_empty() {
             return Err(io::ErrorKind::NotConnected.into());
         }
-        for peer in self.peers_with(FEATURE) {
+        for peer in self.peers() {
             let began = Instant::now();
             let answer = self.ask_for_blocks(peer, wanted)?;
             // The longer a peer takes, the later it is asked again.

@@ -9,12 +9,6 @@ use quorate_network::{Network, Stream};
 use quorate_storage::reopened::RowKey;
 use quorate_types::{ReplicaId, Seq};
 
-/// Follows the release number in the version text of a program that understands these frames. An
-/// older program would report them as malformed, so it gets none.
-pub(crate) const FEATURE: &str = "+history";
-/// Like [`FEATURE`], for the requests that concern `reopened.redb`.
-pub(crate) const ENTRIES_FEATURE: &str = "+entries";
-
 /// The size of every piece but the last. It is below the frame limit of every ledger.
 pub(super) const PIECE_BYTES: usize = 256 << 10;
 /// The largest answer. It has room for a full block whose outputs are all as large as possible.
@@ -119,8 +113,7 @@ pub(crate) fn fuzz(bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pipeline::rules::{has_feature, version_text};
-    use quorate_types::{Message, limits, operation};
+    use quorate_types::{Message, limits};
 
     #[test]
     fn frames_are_bounded_and_differ_from_messages() {
@@ -140,16 +133,5 @@ mod tests {
         }
         // Every ledger admits a frame with the largest list of a state's parts.
         assert!(piece(0, PIECE_BYTES).encode().len() <= limits::MAX_STATE_PARTS * 65);
-    }
-
-    #[test]
-    fn older_programs_get_no_such_frames() {
-        assert!(
-            [FEATURE, ENTRIES_FEATURE]
-                .iter()
-                .all(|feature| has_feature(&version_text(operation::APP), feature))
-        );
-        assert!(!has_feature("0.1.0", FEATURE) && !has_feature("0.1.0 rules/3 my+history/2", FEATURE));
-        assert!(!has_feature("0.2.0+marks+history rules/6", ENTRIES_FEATURE));
     }
 }

@@ -77,14 +77,14 @@ impl Relay {
 }
 
 impl Marks {
-    /// What `peer` answers to `nonce`, unverified. `None` if it is away, too old, or silent.
+    /// What `peer` answers to `nonce`, unverified. `None` if it is away or silent.
     pub(crate) async fn relay(
         &self,
         peer: ReplicaId,
         nonce: Nonce,
         turn: &RelayTurn,
     ) -> Option<(Seq, Signature)> {
-        if lock(&self.mail).peers.get(&peer) != Some(&true) {
+        if !lock(&self.mail).peers.contains(&peer) {
             return None;
         }
         let ask = async {

@@ -1,9 +1,8 @@
 use super::*;
-use crate::pipeline::rules::version_text;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use quorate_crypto::{Ed25519Signer, Signer};
-use quorate_types::{Epoch, Genesis, GenesisMember, LedgerTime, Message, operation};
+use quorate_types::{Epoch, Genesis, GenesisMember, LedgerTime, Message};
 use std::cell::Cell;
 use std::pin::pin;
 use tokio::sync::mpsc;
@@ -56,7 +55,7 @@ impl Gateway {
             |id| GenesisMember::new(format!("r{id}"), key(id).public_key(), key(id + 9).public_key());
         let genesis = Genesis::new("test", LedgerTime(1_000), (0..4).map(member).collect());
         let (marks, (sent, frames)) = (Marks::default(), mpsc::unbounded_channel());
-        (1..4).for_each(|peer| marks.connected(ReplicaId::new(peer), &version_text(operation::APP)));
+        (1..4).for_each(|peer| marks.connected(ReplicaId::new(peer)));
         let (trust, height) = (TrustRoot::from_genesis(genesis).unwrap(), watch::Sender::new(Seq::new(5)));
         Self { marks, trust, height, signed: Cell::new(0), sent, frames: frames.into() }
     }
@@ -131,7 +130,7 @@ async fn x7_reads_share_a_round_only_if_they_came_before_it() {
 #[tokio::test]
 async fn x7_a_read_waits_for_a_quorum_and_then_for_its_blocks() {
     let gateway = Gateway::new();
-    gateway.marks.connected(ReplicaId::new(2), "0.1.0+history rules/3");
+    gateway.marks.disconnected(ReplicaId::new(2));
     let test = async {
         let mut read = pin!(gateway.marks.caught_up());
         assert!(read.as_mut().now_or_never().is_none());
@@ -140,7 +139,7 @@ async fn x7_a_read_waits_for_a_quorum_and_then_for_its_blocks() {
         gateway.answer_in(Epoch::new(1), 3, nonce, 5);
         gateway.goes_on().await;
         let why = gateway.obstacle();
-        assert!(why.ends_with("from r2 (its program is too old for such reads: upgrade it), r3"), "{why}");
+        assert!(why.ends_with("from r2, r3"), "{why}");
         gateway.answer(3, nonce, 5);
         while !gateway.obstacle().contains("other members report block 9") {
             sleep(PACE).await;
@@ -228,5 +227,4 @@ fn frames_have_one_length_and_differ_from_messages() {
         assert_eq!(Frame::decode(&[&bytes[..], &[0]].concat()), None);
         assert_eq!(Frame::decode(&bytes), Some(frame));
     }
-    assert!(!wire::is_understood_by("0.1.0+history rules/3 my+marks/2"));
 }

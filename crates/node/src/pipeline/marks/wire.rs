@@ -1,20 +1,11 @@
 //! The frames with which replicas ask each other for READ-MARKs. They share the stream of votes
 //! with the protocol's messages, and begin with a tag that no message has.
 
-use crate::pipeline::rules::has_feature;
 use quorate_proof::Nonce;
 use quorate_types::{Seq, Signature};
 
-/// Follows the release number in the version text of a program that understands these frames. An
-/// older program would report them as malformed, so it gets none.
-pub(crate) const FEATURE: &str = "+marks";
-
 const ASK_TAG: &[u8; 4] = b"MRK?";
 const MARK_TAG: &[u8; 4] = b"MRK!";
-
-pub(super) fn is_understood_by(version: &str) -> bool {
-    has_feature(version, FEATURE)
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Frame {

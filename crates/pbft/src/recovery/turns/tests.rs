@@ -3,7 +3,7 @@ use crate::Input;
 use crate::testing::{Cluster, id, signed, transaction};
 use quorate_crypto::{checkpoint_proof_digest, prepared_set_digest};
 use quorate_types::{
-    CheckpointProof, Fetch, Message, NewView, Notice, ReplicaId, Seq, Statement, Status, View, ViewChange,
+    CheckpointProof, Message, NewView, Notice, ReplicaId, Seq, Statement, Status, View, ViewChange,
 };
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -191,18 +191,4 @@ fn v8_one_fetch_brings_exactly_the_missing_view_changes() {
         });
         assert_eq!((answers.into_inner(), cluster.status(3).active), (vec![expected], true));
     }
-}
-
-#[test]
-fn v8_the_fetch_of_an_older_release_brings_all_view_changes() {
-    let (mut cluster, new_view) = one_lacks_the_new_view();
-    let Statement::NewView { chosen, .. } = &new_view.statement.statement else { panic!("a NEW-VIEW") };
-    let (sender, digest) = chosen[0];
-    for notice in
-        [Notice::Status(status_of(&cluster, 3)), Notice::Fetch(Fetch::ViewChange { sender, digest })]
-    {
-        cluster.queue.clear();
-        let _ = cluster.hand(3, 1, Message::Notice(notice));
-    }
-    assert_eq!(cluster.queue.iter().find_map(|(.., message)| carried(message)), Some(vec![0, 1, 2]));
 }

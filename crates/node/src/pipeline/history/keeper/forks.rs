@@ -4,7 +4,6 @@
 use super::HistoryKeeper;
 use crate::pipeline::channel::lock;
 use crate::pipeline::history::gap::Fork;
-use crate::pipeline::history::wire::FEATURE;
 use quorate_pbft::Phase;
 use quorate_storage::blocks::{Keeper, Wanted};
 use std::io;
@@ -18,7 +17,7 @@ impl HistoryKeeper {
         }
         let Some(own) = self.with_store(|blocks| blocks.certificate(blocks.proven()))? else { return Ok(()) };
         let wanted = Wanted { top: own.height, lowest: own.height, hash: None, is_for_certificate: true };
-        for peer in self.peers_with(FEATURE) {
+        for peer in self.peers() {
             if !self.uncompared.remove(&peer) {
                 continue;
             }

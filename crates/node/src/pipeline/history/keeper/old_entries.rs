@@ -2,7 +2,7 @@
 
 use super::{ANSWER_TIMEOUT, DISTRUST, HistoryKeeper, RETRY};
 use crate::pipeline::history::BYTES_PER_SECOND;
-use crate::pipeline::history::wire::{ENTRIES_FEATURE, Subject};
+use crate::pipeline::history::wire::Subject;
 use crate::pipeline::inherited::{Offer, Version};
 use quorate_ledger::reopen::GAP;
 use quorate_storage::blocks::Keeper;
@@ -63,7 +63,7 @@ impl HistoryKeeper {
         let (shared, mut offers) = (self.shared.clone(), Vec::<(ReplicaId, Summary)>::new());
         let timeout = ANSWER_TIMEOUT * (1 << self.entries.failures.min(5));
         let own = shared.inherited.look().entry_count();
-        for peer in self.peers_with(ENTRIES_FEATURE) {
+        for peer in self.peers() {
             let answer = self.ask(peer, &Subject::Summary, timeout)?.unwrap_or_default();
             let summary = quorate_codec::decode::<Summary>(&answer).ok();
             offers
