@@ -6,6 +6,7 @@ import time
 import pytest
 from quorate_client import AddClient, Append, GiveRole, Key, Permission, Put, SetBudget, allow, revoke
 from quorate_client.keys import public_key_to_text
+from quorate_client.transaction import Result
 
 from driver import Answer
 from gateway import DeniedError, Gateways
@@ -293,6 +294,29 @@ def test_one_gateway_that_claims_an_exhausted_budget_or_a_missing_right_stops_no
             until(lambda: client("commit", name, "1").value and len(refused) >= (3 if sdk.name == "python" else 1))
             assert client("get", name, "current").value == "1"
         sdk.fails(sdk(ledger, "commit", name, "2", via=liars.addresses[:1]), "Q0502", "", "over budget", "may commit")
+
+
+def test_one_gateway_that_calls_a_write_forbidden_does_not_make_it_fail(sdk, ledger, register, name):
+    refused = set()
+
+    def forbid(passing):
+        if passing.method.startswith("Submit"):
+            txid, refusal = passing.answer.txid, passing.answer.refused
+            refusal.code, refusal.result = "Q0417", Result("failed", bytes(4), 5).leaf(txid)
+            refused.add(txid)
+
+    key = register(Permission("write", f"{name}*"))
+    with Gateways(ledger, forbid) as liars:
+        with sdk.client(ledger, key=key, via=[liars.addresses[0], *ledger.nodes[1:]]) as client:
+
+            def commits():
+                answer = client("commit", name, "1")
+                assert answer.error is None, answer
+                return refused
+
+            until(commits)
+        # A client's only gateway passes the write on, and denies that. Without a proof, the refusal is not final.
+        sdk.fails(sdk(ledger, "commit", name, "2", key=key, via=liars.addresses[:1]), "Q0417", "", "may commit")
 
 
 def test_an_exhausted_budget_is_a_prompt_refusal_until_it_is_raised(

@@ -6,6 +6,7 @@ mod connections;
 mod current_reads;
 mod fairness;
 mod faults;
+mod forbidden_writes;
 mod health;
 pub(crate) mod held_commands;
 mod in_process;

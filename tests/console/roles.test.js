@@ -30,7 +30,7 @@ const granted = await propose(
 );
 const own = await acme.put("acme/price", "7");
 const foreign = await ledger.execute([op.get("globex/price")]);
-const failed = await acme.attempt([op.put("acme/price", "8"), op.put("globex/price", "0")]);
+const failed = await acme.attempt([op.put("acme/price", "8"), op.cas("acme/price", null, "0")]);
 
 const [wide, narrow] = await Promise.all([serve(net, "console"), serve(net, "console", "--key", "keys/acme.pem")]);
 const browser = await launch();
@@ -73,7 +73,7 @@ test("a client's page shows what it may do, and its use", async () => {
   await shows(page, "h1", `Role ${MARKUP}`);
 });
 
-test("transactions state their changes, and a failed one its missing right", async () => {
+test("transactions state their changes, and a failed one its reason", async () => {
   await go(page, `transaction/${granted.txid}`);
   const said = await deeds(page);
   assert.deepEqual(
@@ -86,7 +86,7 @@ test("transactions state their changes, and a failed one its missing right", asy
     "propose to set the budget of the role default to 1 KiB a day",
   ]);
   await go(page, `transaction/${failed.txid}`);
-  await shows(page, ".verdict", 'roles lack the right to write the key "globex/price", which operation 1 needs');
+  await shows(page, ".verdict", "Q0412");
 });
 
 test("a narrow key sees its own data, and is told what it may not read", async () => {

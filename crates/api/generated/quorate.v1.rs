@@ -88,6 +88,11 @@ pub struct Refused {
     /// Whether the gateway is busy only because the sender has exhausted its budget (A16).
     #[prost(bool, tag = "3")]
     pub over_budget: bool,
+    /// If the sender lacks a right (A20): how the transaction fails, encoded like a receipt's `result`.
+    /// Its reason has the error code `code`. The gateway has not passed the transaction on, so its number
+    /// is still unused. Empty for any other refusal.
+    #[prost(bytes = "vec", tag = "4")]
+    pub result: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Unknown {

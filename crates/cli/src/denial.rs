@@ -2,6 +2,7 @@
 
 use crate::escape::shell_word;
 use crate::failure::Failure;
+use crate::outcome::place_of;
 use quorate_client::{Denial, Outcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::operation;
@@ -15,9 +16,9 @@ pub(crate) fn of(outcome: &Outcome) -> Option<Failure> {
     let (denial, mut failure) = (outcome.denial()?, Failure::new(outcome.code()?));
     let (mut sender, mut place, mut operations) = ("CLIENT".to_owned(), String::new(), Vec::new());
     if let Some(done) = outcome.done() {
-        let sent = &done.receipt.transaction.transaction;
+        let sent = done.transaction();
         sender = public_key_to_text(&sent.sender);
-        place = format!(" (decided in block {} index {})", done.verified.height, done.verified.index);
+        place = format!(" (decided {})", place_of(done));
         operations = sent.operations().unwrap_or_default().0;
         failure = failure.txid(done.verified.id);
     } else if let Outcome::Refused { id, .. } = outcome {

@@ -189,6 +189,7 @@ pub(crate) async fn look_up(
 
 /// Returns the proven outcome if the transaction committed. Turns every other outcome into a
 /// failure.
+#[deny(clippy::wildcard_enum_match_arm)]
 pub(crate) fn committed(outcome: Outcome) -> Result<ProvenOutcome> {
     if let Some(failure) = denial::of(&outcome) {
         return Err(failure);
@@ -229,14 +230,23 @@ pub(crate) fn committed(outcome: Outcome) -> Result<ProvenOutcome> {
                 "until the outcome is known, do not repeat the command, since that would send a second \
                  transaction",
             )),
+        _ => unreachable!("every outcome that the client reports is explained here"),
+    }
+}
+
+/// Where the outcome `done` was decided.
+pub(crate) fn place_of(done: &ProvenOutcome) -> String {
+    match done.withheld {
+        Some(_) => "by the gateways, so no block stores it".to_owned(),
+        None => format!("in block {} index {}", done.verified.height, done.verified.index),
     }
 }
 
 fn failed(done: &ProvenOutcome, code: ErrorCode) -> Failure {
-    let operations = done.receipt.transaction.transaction.operations().unwrap_or_default();
+    let operations = done.transaction().operations().unwrap_or_default();
     let number = done.failure().map_or(0, |(_, operation)| operation as usize);
     let operation = operations.0.get(number);
-    let place = format!("block {} index {}", done.verified.height, done.verified.index);
+    let place = place_of(done);
     let found = match done.outputs().into_iter().next() {
         Some(OperationOutput::Value(Some(found))) => format!("the ledger has {}", quoted(&found.value)),
         Some(OperationOutput::Value(None)) => "the key is not set".to_owned(),
@@ -252,19 +262,19 @@ fn failed(done: &ProvenOutcome, code: ErrorCode) -> Failure {
             let expected = expected.as_ref().map_or_else(|| "nothing".to_owned(), |value| quoted(value));
             failure
                 .what(format!("compare-and-set on {} did not match", quoted(key)))
-                .why(format!("expected {expected}, but {found} (decided in {place})"))
+                .why(format!("expected {expected}, but {found} (decided {place})"))
                 .fix(format!("read the new value and decide again: quorate kv get {}", shell_word(key)))
         }
         Some(Operation::Guard { name, fence }) => failure
             .what(format!("the lock {} is no longer held with fence {fence}", quoted(name)))
-            .why(format!("{found} (decided in {place})")),
+            .why(format!("{found} (decided {place})")),
         Some(Operation::PutIfAbsent { key, .. }) => failure
             .what(format!("the key {} is already set", quoted(key)))
-            .why(format!("{found} (decided in {place})")),
+            .why(format!("{found} (decided {place})")),
         None if done.failure().is_some_and(|(reason, _)| reason == FailReason::Application) => {
-            failure.why(format!("{} (decided in {place})", shown(done.output())))
+            failure.why(format!("{} (decided {place})", shown(done.output())))
         }
-        _ => failure.why(format!("{} (operation {number}, {place})", code.text().why)),
+        _ => failure.why(format!("{} (operation {number}, decided {place})", code.text().why)),
     }
 }
 

@@ -4,7 +4,7 @@
 use crate::recent_blocks::CertifiedOutcome;
 use quorate_ledger::{StateProof, TransferRecord};
 use quorate_pbft::Effect;
-use quorate_types::ErrorCode;
+use quorate_types::{ErrorCode, TransactionResult};
 
 /// Something for the node or the simulator to do.
 #[derive(Clone, Debug)]
@@ -21,6 +21,9 @@ pub enum Action {
     /// Store this record of a state transfer before performing any later action. The replica keeps
     /// no other copy of the state that it has fetched, so the process must stop if the write fails.
     KeepTransfer(TransferRecord),
+    /// Find a height that includes every write that has been acknowledged by now (X1), and report it as
+    /// [`crate::Event::CaughtUp`]. The host does not ask again before that event.
+    CatchUp,
     /// Send `answer` to the waiting client that `token` identifies.
     Answer { token: u64, answer: Answer },
 }
@@ -37,18 +40,20 @@ pub enum Answer {
 
 /// Why a gateway refused a transaction. The gateway may be lying, so a client should believe only
 /// reasons that it can verify from the transaction itself (C3).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,
     /// If `code` is `Busy`: how many milliseconds the client should wait before it tries again.
     pub retry_after_ms: u32,
     /// Whether the gateway is `Busy` only because the sender has exhausted its budget (A16).
     pub over_budget: bool,
+    /// If the sender lacks a right: the failure that has this `code` (A20).
+    pub result: Option<TransactionResult>,
 }
 
 impl Refusal {
-    /// A refusal that has nothing to do with budgets.
+    /// A refusal that has nothing to do with roles or budgets.
     pub fn new(code: ErrorCode, retry_after_ms: u32) -> Self {
-        Self { code, retry_after_ms, over_budget: false }
+        Self { code, retry_after_ms, over_budget: false, result: None }
     }
 }

@@ -9,6 +9,7 @@ mod state_transfer;
 use crate::action::Action;
 use crate::budgets::PooledBytes;
 use crate::handed_over::HandedOver;
+use crate::held_back::HeldBack;
 use crate::peer_health::PeerHealth;
 use crate::recent_blocks::{CertifiedOutcome, RecentBlocks};
 use crate::transfer::{Taken, Transfer};
@@ -57,6 +58,8 @@ pub enum Event {
     Forget {
         token: u64,
     },
+    /// The answer to [`Action::CatchUp`]. `None` if no quorum has answered in time.
+    CaughtUp(Option<Seq>),
     Executed(Arc<ExecutedBlock>),
     CheckpointDurable {
         seq: Seq,
@@ -136,6 +139,9 @@ pub struct Host<S> {
     supplied: Copies,
     handed_over: HandedOver,
     admission: AdmissionControl,
+    /// See [`Host::ignore_rights`].
+    checks_rights: bool,
+    held_back: HeldBack,
     pooled: PooledBytes,
     recent: RecentBlocks,
     waiting: WaitingClients,
@@ -162,6 +168,8 @@ impl<S: Signer> Host<S> {
             handed_over: HandedOver::default(),
             replica,
             admission: config.admission,
+            checks_rights: true,
+            held_back: HeldBack::default(),
             pooled: PooledBytes::default(),
             recent: RecentBlocks::default(),
             waiting: WaitingClients::default(),
@@ -176,6 +184,12 @@ impl<S: Signer> Host<S> {
     /// Passes all subsequent inputs of the core to `recorder`.
     pub fn record_with(&mut self, recorder: Box<dyn Recorder>) {
         self.recorder = Some(recorder);
+    }
+
+    /// Makes this host a faulty gateway, which disregards A20. Simulations need such gateways to reach the check
+    /// of rights at execution.
+    pub fn ignore_rights(&mut self) {
+        self.checks_rights = false;
     }
 
     /// Handles `event`. The caller may pass any event, whatever state the host is in.
@@ -194,7 +208,8 @@ impl<S: Signer> Host<S> {
                 self.peers.connected(peer, false, now.monotonic);
                 self.lose_partner(now, peer, &mut output);
             }
-            Event::Submits(submits) => self.on_submits(now, submits, &mut output),
+            Event::Submits(submits) => self.on_submits(now, submits, false, &mut output),
+            Event::CaughtUp(current) => self.on_caught_up(current, &mut output),
             Event::Await { token, id } => self.on_await(token, id, &mut output),
             Event::Forget { token } => self.waiting.forget(token),
             Event::Executed(block) => self.on_executed(now, block, &mut output),
@@ -225,6 +240,7 @@ impl<S: Signer> Host<S> {
             }
             Event::Deadline => self.input(now, Input::Deadline, &mut output),
         }
+        self.judge_held_back(now, &mut output);
         self.follow_timeouts(now, &mut output);
         self.look_ahead(now, &mut output);
         self.watch_primary(now, &mut output);

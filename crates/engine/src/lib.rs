@@ -10,6 +10,7 @@
 mod action;
 mod budgets;
 mod handed_over;
+mod held_back;
 mod host;
 mod peer_health;
 mod prefilter;

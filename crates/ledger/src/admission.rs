@@ -2,6 +2,7 @@
 //! it.
 
 mod own_leaves;
+mod rights;
 
 use crate::apps::kv::needs_later_rules;
 use crate::block::ExecutedBlock;
@@ -9,6 +10,7 @@ use crate::budgets::{Account, Limits};
 use crate::config::LedgerConfig;
 use crate::leaves::Lookup;
 use crate::registry::{concerned_sender, is_registered, view_timeouts};
+use crate::roles::RoleIndex;
 use crate::sessions;
 use crate::state::State;
 use crate::versions::version_in;
@@ -17,7 +19,7 @@ use quorate_state::tree::Changes;
 use quorate_types::contracts::{Pruning, part_in};
 use quorate_types::roles::{Allowance, LedgerChange};
 use quorate_types::{
-    AccessRequest, Epoch, ErrorCode, LedgerTime, MemberSet, PublicKey, RuleSet, StateKey, Transaction,
+    AccessRequest, Epoch, ErrorCode, LedgerTime, MemberSet, PublicKey, RuleSet, Seq, StateKey, Transaction,
     ViewTimeouts, VoidReason, Wall, governance, operation, raise, rules,
 };
 use std::collections::BTreeSet;
@@ -87,8 +89,10 @@ impl From<Result<(), VoidReason>> for Admission {
 #[derive(Clone, Debug)]
 pub struct AdmissionControl {
     config: Arc<LedgerConfig>,
+    height: Seq,
     time: LedgerTime,
     leaves: OwnLeaves,
+    roles: Arc<RoleIndex>,
     view_timeouts: ViewTimeouts,
 }
 
@@ -111,7 +115,9 @@ impl AdmissionControl {
     fn of(state: &State) -> Self {
         Self {
             config: state.config.clone(),
+            height: state.height(),
             time: state.time(),
+            roles: state.roles.clone(),
             leaves: OwnLeaves::of(state.leaves()),
             view_timeouts: state.view_timeouts(),
         }
@@ -122,7 +128,8 @@ impl AdmissionControl {
     /// lock out senders by changing the registry mode. The result omits those senders, so the
     /// caller must also check [`AdmissionControl::changes_mode`].
     pub fn executed(&mut self, block: &ExecutedBlock) -> Vec<PublicKey> {
-        self.time = block.header.time;
+        (self.height, self.time) = (block.header.height, block.header.time);
+        self.roles = block.roles.clone();
         let mut concerned = BTreeSet::new();
         for (key, value) in &block.own_changes {
             self.leaves.change(key, value.as_ref());
@@ -188,6 +195,11 @@ impl AdmissionControl {
     pub fn allowance(&self, sender: &PublicKey, account: Account, now: Wall) -> Option<Allowance> {
         let limits = Limits::of(&self.leaves, &self.config, self.active())?;
         limits.allowance(&self.leaves, (sender, account), self.time.max(LedgerTime(now.0)))
+    }
+
+    /// The height of the last executed block.
+    pub fn height(&self) -> Seq {
+        self.height
     }
 
     /// The time of the last executed block.

@@ -1,5 +1,6 @@
 //! Executed blocks with their results.
 
+use crate::roles::RoleIndex;
 use quorate_crypto::{HashedBatch, MerklePath, MerkleTree};
 use quorate_state::tree::Changes;
 use quorate_types::{
@@ -39,6 +40,8 @@ pub struct ExecutedBlock {
     /// The changes to the state entries that the ledger itself maintains, such as sessions.
     /// [`crate::AdmissionControl`] uses them to update its copy of these entries.
     pub(crate) own_changes: Changes,
+    /// The grants after the block.
+    pub(crate) roles: Arc<RoleIndex>,
     /// Transactions that failed because the application panicked.
     pub panics: Vec<ApplicationPanic>,
     /// The largest leaf that the block has written, if it exceeds [`SAFE_LEAF_BYTES`].

@@ -13,6 +13,7 @@ mod stored;
 
 pub use limits::{Limits, weight};
 pub use requests::{execute, weigh};
+pub(crate) use rights::forbidden;
 
 use crate::application::{Application, Execution, TransactionContext};
 use crate::namespace::Namespace;

@@ -132,7 +132,7 @@ impl IndexedRole {
 }
 
 /// The grants of all roles, arranged so that a check takes one binary search per role.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct RoleIndex {
     default: Arc<IndexedRole>,
     others: BTreeMap<String, Arc<IndexedRole>>,
@@ -147,23 +147,40 @@ impl RoleIndex {
     }
 
     /// Takes in the `changes` of a block. `leaves` is the state after that block.
-    pub(crate) fn follow(&mut self, leaves: &Leaves, changes: &Changes) {
-        let changed = changes.range(RoleKey::ROLES.to_vec()..RoleKey::CLIENT_ROLES.to_vec());
-        self.read(leaves, changed.map(|(key, _)| key.as_slice()));
+    pub(crate) fn follow(self: &mut Arc<Self>, leaves: &Leaves, changes: &Changes) {
+        let mut changed = changes.range(RoleKey::ROLES.to_vec()..RoleKey::CLIENT_ROLES.to_vec()).peekable();
+        if changed.peek().is_some() {
+            Arc::make_mut(self).read(leaves, changed.map(|(key, _)| key.as_slice()));
+        }
     }
 
     /// The roles of the client that has `key`, according to `leaves`.
     fn held_by<'a>(
         &'a self,
-        leaves: &'a Leaves,
+        leaves: &'a impl Lookup,
         key: &PublicKey,
     ) -> impl Iterator<Item = &'a Arc<IndexedRole>> {
         let own = role_names(leaves, first_key(leaves, *key)).filter_map(|name| self.others.get(name));
         std::iter::once(&self.default).chain(own)
     }
 
-    pub(crate) fn rights<'a>(&'a self, leaves: &'a Leaves, key: &PublicKey, app: &str) -> ClientRights<'a> {
+    pub(crate) fn rights<'a>(
+        &'a self,
+        leaves: &'a impl Lookup,
+        key: &PublicKey,
+        app: &str,
+    ) -> ClientRights<'a> {
         ClientRights(self.held_by(leaves, key).map(|role| role.in_app(app)).collect())
+    }
+
+    /// Like [`RoleIndex::rights`], but `None` if every key may do everything in `app`.
+    pub(crate) fn limited_rights<'a>(
+        &'a self,
+        leaves: &'a impl Lookup,
+        key: &PublicKey,
+        app: &str,
+    ) -> Option<ClientRights<'a>> {
+        (!self.is_unlimited(app)).then(|| self.rights(leaves, key, app))
     }
 
     pub(crate) fn held(&self, leaves: &Leaves, key: &PublicKey) -> HeldRoles {
@@ -203,7 +220,7 @@ pub(crate) struct HeldRoles(Vec<Arc<IndexedRole>>);
 impl HeldRoles {
     /// Like [`crate::State::may_call`].
     pub(crate) fn may_call(&self, app: &str) -> bool {
-        ClientRights(self.0.iter().map(|role| role.in_app(app)).collect()).may(Rights::Write, &KeyRange::ALL)
+        ClientRights(self.0.iter().map(|role| role.in_app(app)).collect()).may_call()
     }
 }
 
@@ -219,6 +236,11 @@ impl ClientRights<'_> {
         self.each_right(rights, |ranges| {
             ranges.candidate(&range.from, head).is_some_and(|held| held.covers(range))
         })
+    }
+
+    /// A13: whether the client may call an application that checks no rights itself.
+    pub(crate) fn may_call(&self) -> bool {
+        self.may(Rights::Write, &KeyRange::ALL)
     }
 
     /// Whether the client has `rights` on the state key `key`.

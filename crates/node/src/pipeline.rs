@@ -15,6 +15,7 @@
 //! a log record that lists the slots in which it may send these votes (D7).
 
 mod block_holds;
+pub(crate) mod catch_up;
 pub(crate) mod channel;
 pub(crate) mod checkpoints;
 pub(crate) mod clock_guard;

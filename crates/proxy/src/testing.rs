@@ -41,6 +41,8 @@ pub(crate) struct Switches {
     pub(crate) hold_answers: bool,
     /// Barriers and bundles wait.
     pub(crate) no_quorum: bool,
+    /// Gateways refuse every bundle that has this request.
+    pub(crate) forbidden: Option<Request>,
     /// Every bundle fails with this error.
     pub(crate) failure: Option<Error>,
     /// Gateways report that the ledger cannot commit.
@@ -293,11 +295,8 @@ impl Ledger for Memory {
         Ok((id, (id, payload)))
     }
 
-    async fn sign_again(
-        &self,
-        (_, payload): &Self::Signed,
-    ) -> Result<(TransactionId, Self::Signed), Unsigned> {
-        self.sign_bundle(payload.clone()).await
+    fn payload((_, payload): &Self::Signed) -> &[u8] {
+        payload
     }
 
     async fn send(&self, (id, payload): &Self::Signed) -> Fate {
@@ -310,6 +309,12 @@ impl Ledger for Memory {
             Some(Bar::OverBudget) => return Fate::Refused(Error::Throttled),
             _ if expires => return Fate::Void,
             _ => {}
+        }
+        if let Some(forbidden) = &switches.forbidden {
+            let requests = quorate_types::coord::decode_bundle(payload).unwrap();
+            if requests.contains(forbidden) {
+                return Fate::Forbidden(requests.iter().map(|request| request == forbidden).collect());
+            }
         }
         self.spent.fetch_add(payload.len() as u64, Ordering::SeqCst);
         Fate::Executed(self.commit(*id, payload.clone(), switches.failure))

@@ -61,6 +61,8 @@ test("a refusal names the operation and the missing right", async () => {
   ]) {
     const outcome = await acme.attempt([op.put("acme/lost", ""), operation]);
     assert.deepEqual([outcome.code, outcome.missingRight, outcome.operation], ["Q0417", right, operation]);
+    assert.ok(outcome.kind === "failed" && outcome.isWithheld);
+    assert.equal((await acme.submit(outcome.signed)).kind, "superseded");
   }
   await assert.rejects(
     acme.put("a", ""),

@@ -42,6 +42,7 @@ from .handshake import mistake
 from .history import KeyHistory, TopicHistory
 from .joining import Joiner, is_interrupt
 from .keys import Signer, verify_client
+from .layout import LayoutError
 from .lease import Held, lock
 from .outcome import FINAL, OVER_BUDGET, Committed, Expired, Failed, Outcome, Refused, Rejected, Superseded, Unknown
 from .receipt import Receipt
@@ -57,6 +58,7 @@ from .transaction import (
     Operation,
     Put,
     PutIfAbsent,
+    Result,
     SignedTransaction,
     Transaction,
     payload,
@@ -111,6 +113,16 @@ def _false_receipt(gateway: Gateway, error: ProofError) -> str:
     return f"{gateway.address} sent a receipt that does not verify ({ProofError.code}): {error}"
 
 
+def _forbidden_result(refused: Any, txid: bytes) -> Result | None:
+    """The failure that a refusal names for the transaction `txid`, if it is one that a gateway may decide."""
+    try:
+        named, result = Result.from_leaf(refused.result)
+    except LayoutError:
+        return None
+    is_of_gateways = (result.reason, refused.code) in ((1, "Q0414"), (5, "Q0417"))
+    return result if named == txid and result.kind == "failed" and is_of_gateways else None
+
+
 @dataclass
 class _Submission:
     """A pending transaction, and the gateways to which it was sent."""
@@ -125,6 +137,9 @@ class _Submission:
     unreachable: set[str] = field(default_factory=set)
     # The gateways whose last answer was that the sender has exhausted its budget.
     over_budget: dict[str, Gateway] = field(default_factory=dict)
+    # The gateways that refuse it for a missing right, by the failure that they name, and the one on which enough agree.
+    forbidding: dict[Result, list[Gateway]] = field(default_factory=dict)
+    forbidden: Result | None = None
     next_attempt: float = 0.0
     delay: float = _RETRY_DELAY_S
     problem: str = "no gateway has answered"
@@ -442,6 +457,9 @@ class AsyncClient(Sealing):
                 outcome = await self._send(submission)
                 if isinstance(outcome, Refused) and outcome.code == _EXPIRED:
                     outcome = await self._settle_expired(signed, outcome)
+                elif submission.forbidden is not None:
+                    # The refusal leaves a gap in the session, and a faulty gateway could still pass the transaction on.
+                    outcome = await self._use_up(signed, outcome, submission.forbidden)
         except TimeoutError:
             outcome = Unknown(submission.txid, self._problem(submission), signed)
         finally:
@@ -507,13 +525,21 @@ class AsyncClient(Sealing):
         try:
             return Expired(transaction.id, await self.expiry(signed))
         except TooOldError:
-            if self._key is None or self._key.public != transaction.sender:
-                return refused
+            return await self._use_up(signed, refused)
         except ProofError:
             # A new view may have executed the transaction since the refusals. Then the gateways have its receipt.
             again = await self._send(_Submission(signed, transaction.id))
             return again if isinstance(again, FINAL) else refused
         except ClientError:
+            return refused
+
+    async def _use_up(self, signed: SignedTransaction, refused: Outcome, forbidden: Result | None = None) -> Outcome:
+        """Makes a refusal final with an empty transaction that has the same number, if this key has signed `signed`.
+
+        `forbidden` is the failure, if gateways refuse the transaction for a missing right.
+        """
+        transaction = signed.transaction
+        if self._key is None or self._key.public != transaction.sender or self._fault(signed):
             return refused
         try:
             empty = await self._signed(self._build(self._key, payload([]), transaction.session, transaction.number), self.timeout)
@@ -525,8 +551,11 @@ class AsyncClient(Sealing):
             return (Committed if committed else Failed)(outcome.receipt, outcome.verified)
         if not isinstance(outcome, (Committed, Failed, Superseded)):
             return refused
-        decides = self._trust.genesis.excludes(transaction.valid_until_ms, outcome.verified.time_ms)
-        return Superseded(outcome.receipt, outcome.verified) if decides else refused
+        if not self._trust.genesis.excludes(transaction.valid_until_ms, outcome.verified.time_ms):
+            return refused
+        if forbidden is None:
+            return Superseded(outcome.receipt, outcome.verified)
+        return Failed(outcome.receipt, replace(outcome.verified, txid=transaction.id, result=forbidden), withheld=transaction)
 
     def _send_to_another(self, submission: _Submission, now: float) -> None:
         """Sends the transaction to one more gateway.
@@ -629,7 +658,10 @@ class AsyncClient(Sealing):
             await asyncio.sleep(min(refused.retry_after_ms / 1_000, _MAX_REFUSAL_PAUSE_S))
             return None
         submission.refused[gateway.address] = refused.code
-        agreeing = tuple(address for address, code in submission.refused.items() if code == refused.code)
+        if result := _forbidden_result(refused, submission.txid):
+            return self._on_forbidden(submission, gateway, result)
+        forbidding = {one.address for some in submission.forbidding.values() for one in some}
+        agreeing = tuple(one for one, code in submission.refused.items() if code == refused.code and one not in forbidding)
         # The client normally gives up after f + 1 matching refusals. But `_PRUNED` only means that
         # a gateway has removed the transaction's block, which another gateway may still have. For
         # that code, the client gives up only when all gateways have refused or are down.
@@ -637,6 +669,18 @@ class AsyncClient(Sealing):
         if len(agreeing) >= enough or all(one.address in submission.refused for one in self.gateways):
             return Refused(submission.txid, refused.code, agreeing)
         return None
+
+    def _on_forbidden(self, submission: _Submission, gateway: Gateway, result: Result) -> Refused | None:
+        """Handles a gateway's claim that the sender lacks a right. Gateways agree only if they blame the same operation."""
+        agreeing = submission.forbidding.setdefault(result, [])
+        agreeing.append(gateway)
+        if is_agreed(len(agreeing), len(self.gateways), self._trust.members.faults):
+            submission.forbidden = result
+            for one in agreeing:
+                one.record_success()
+        elif not all(one.address in submission.refused for one in self.gateways):
+            return None
+        return Refused(submission.txid, submission.refused[gateway.address], tuple(one.address for one in agreeing))
 
     def _on_over_budget(self, submission: _Submission, gateway: Gateway) -> Refused | None:
         """Handles a gateway's claim that the budget is exhausted. That may last for hours, so the client does not wait."""

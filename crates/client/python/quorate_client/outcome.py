@@ -32,6 +32,7 @@ from .transaction import (
     Output,
     PutIfAbsent,
     SignedTransaction,
+    Transaction,
     operations,
     outputs,
 )
@@ -90,7 +91,7 @@ class NotCommittedError(QuorateError):
     def _advice(self) -> str:
         if isinstance(self.outcome, Failed) and self.outcome.busy:
             return "it is safe to make the call again"
-        if isinstance(self.outcome, Failed) and self.outcome.receipt.transaction.transaction.app not in BUILT_IN:
+        if isinstance(self.outcome, Failed) and self.outcome._transaction.app not in BUILT_IN:
             return _CALL_ADVICE.get(self.code) or advice(self.code)
         return advice(self.code)
 
@@ -165,6 +166,10 @@ class _Proven:
     __repr__ = _brief
 
     @property
+    def _transaction(self) -> Transaction:
+        return self.receipt.transaction.transaction
+
+    @property
     def txid(self) -> bytes:
         return self.verified.txid
 
@@ -181,7 +186,7 @@ class _Proven:
     @property
     def outputs(self) -> list[Output]:
         """The outputs of the operations; empty if the transaction was not for the application `kv`."""
-        if self.receipt.transaction.transaction.app != _KV:
+        if self._transaction.app != _KV:
             return []
         try:
             return outputs(self.output)
@@ -195,7 +200,7 @@ class _Proven:
         A committed approval can have a refusal too: it has found that a contract's module is bad, and
         ended the proposal without any change.
         """
-        return refusal(self.output) if self.receipt.transaction.transaction.app == _MEMBERS and len(self.output) == 1 else None
+        return refusal(self.output) if self._transaction.app == _MEMBERS and len(self.output) == 1 else None
 
 
 @dataclass(frozen=True, repr=False)
@@ -222,7 +227,17 @@ class Failed(_NotCommitted, _Proven):
     """The ledger executed the transaction, but it failed, so none of its operations took effect.
 
     `outputs` has at most one entry, which describes the state that made an operation fail.
+
+    `withheld` is the transaction if gateways have kept it out of the ledger, because its sender lacks a
+    right. The reason is then their word. `receipt` and `height` belong to the empty transaction with
+    which the client has used up its number, so that it never executes.
     """
+
+    withheld: Transaction | None = field(default=None, kw_only=True)
+
+    @property
+    def _transaction(self) -> Transaction:
+        return self.withheld or self.receipt.transaction.transaction
 
     @property
     def reason(self) -> str:
@@ -237,7 +252,7 @@ class Failed(_NotCommitted, _Proven):
     @property
     def operation(self) -> Operation | None:
         """The operation that failed, if the transaction was for the application `kv`."""
-        transaction = self.receipt.transaction.transaction
+        transaction = self._transaction
         try:
             return operations(transaction.payload)[self.verified.result.operation] if transaction.app == _KV else None
         except (LayoutError, IndexError):
@@ -246,7 +261,7 @@ class Failed(_NotCommitted, _Proven):
     @property
     def missing_right(self) -> str | None:
         """The right that the sender's roles lack, such as `write the key "a"`. `None` after any other failure."""
-        app = self.receipt.transaction.transaction.app
+        app = self._transaction.app
         if self.code != "Q0417" or self.output != (_NO_OUTPUTS if app == _KV else _NO_CALL):
             return None
         if app != _KV:
@@ -260,7 +275,7 @@ class Failed(_NotCommitted, _Proven):
         If the first operation is a `Get` or an `Expire`, it cannot show that: these may exceed a limit
         of their block, which has the same result.
         """
-        if self.receipt.transaction.transaction.app != _KV:
+        if self._transaction.app != _KV:
             return self.code == "Q0415" and self.output == OVER_BUDGET.encode()
         return self._may_be_over_budget() and not isinstance(self.operation, (Get, Expire))
 
@@ -280,7 +295,7 @@ class Failed(_NotCommitted, _Proven):
         return True
 
     def __str__(self) -> str:
-        why, operation, app = meaning(self.code), self.operation, self.receipt.transaction.transaction.app
+        why, operation, app = meaning(self.code), self.operation, self._transaction.app
         if right := self.missing_right:
             place = "" if operation is None else f"operation {self.verified.result.operation} ({type(operation).__name__}): "
             why = f"{place}the sender's roles lack the right to {right} ({self.code})"
@@ -304,7 +319,7 @@ class Failed(_NotCommitted, _Proven):
             why = f"the ledger has no application or contract {app!r}, or the payload is malformed ({self.code})"
         elif self.output and (self.code == "Q0417" or (self.code == "Q0415" and app != _KV)):
             why = f"{why}: {_quoted(self.output)}"
-        return f"failed in block {self.height}: {why}"
+        return f"failed at the gateways: {why}" if self.withheld else f"failed in block {self.height}: {why}"
 
 
 @dataclass(frozen=True, repr=False)

@@ -113,6 +113,7 @@ def test_the_error_of_an_async_write_has_its_key_and_its_outcome(net: Net) -> No
 
     before, error, after = asyncio.run(write())
     assert isinstance(error, MissingRightError) and isinstance(error, WriteError) and error.name == b"theirs"
+    assert error.outcome.withheld and not error.may_still_commit
     assert error.outcome.verified.result.operation == 2 and error.outcome.height < min(before.height, after.height)
 
 

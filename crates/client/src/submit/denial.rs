@@ -115,7 +115,7 @@ impl ProvenOutcome {
     /// for another reason.
     pub fn denial(&self) -> Option<Denial> {
         let (reason, index) = self.failure()?;
-        Denial::of(&self.receipt.transaction.transaction, reason, index, self.output())
+        Denial::of(self.transaction(), reason, index, self.output())
     }
 }
 

@@ -152,13 +152,10 @@ impl ProvenOutcome {
         if let Some(refusal) = self.refusal() {
             return refusal.to_string();
         }
-        if let Some(refusal) = self.role_refusal() {
-            return refusal.to_string();
-        }
         if let Some(denial) = self.denial() {
             return denial.to_string();
         }
-        let operations = self.receipt.transaction.transaction.operations().unwrap_or_default().0;
+        let operations = self.transaction().operations().unwrap_or_default().0;
         let operation = usize::try_from(index).ok().and_then(|index| operations.get(index));
         match (reason, operation) {
             (FailReason::CasMismatch, Some(Operation::Cas { key, .. })) => {
@@ -187,7 +184,11 @@ impl fmt::Display for ProvenOutcome {
         let height = self.verified.height;
         let Some((reason, index)) = self.failure() else { return write!(f, "committed in block {height}") };
         let code = ErrorCode::from(reason);
-        write!(f, "failed in block {height}: {} ({code})", self.reason(reason, index, code))
+        let why = self.reason(reason, index, code);
+        match self.withheld {
+            Some(_) => write!(f, "failed at the gateways: {why} ({code})"),
+            None => write!(f, "failed in block {height}: {why} ({code})"),
+        }
     }
 }
 

@@ -65,7 +65,7 @@ fn verified(
 ) -> Result<ProvenOutcome, String> {
     let mut receipt: Receipt = receipt_from(receipt).map_err(|error| error.to_string())?;
     let verified = trust.verify(&mut receipt, sent).map_err(|error| error.to_string())?;
-    Ok(ProvenOutcome { receipt, verified })
+    Ok(ProvenOutcome::new(receipt, verified))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! normally tries that gateway first (C2).
 
 use quorate_api::{transaction_to, v1};
-use quorate_types::{ErrorCode, SignedTransaction};
+use quorate_types::{ErrorCode, SignedTransaction, TransactionResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,6 +64,8 @@ pub(crate) struct Attempts {
     /// The gateways that have not answered yet, and when each got the transaction.
     pub(crate) waiting: BTreeMap<usize, Instant>,
     pub(crate) refused: BTreeMap<usize, ErrorCode>,
+    /// What those of them say that refuse it for a missing right (A20).
+    pub(crate) forbidden: BTreeMap<usize, TransactionResult>,
     /// How many times each gateway was sent the transaction. The client prefers gateways with a low
     /// count. Without this preference, a gateway that answers "busy" at once would get every
     /// attempt.
@@ -86,6 +88,7 @@ impl Attempts {
             transaction,
             waiting: BTreeMap::new(),
             refused: BTreeMap::new(),
+            forbidden: BTreeMap::new(),
             counts: BTreeMap::new(),
             started: now,
             next: now,
@@ -100,6 +103,7 @@ impl Attempts {
         self.waiting = self.waiting.iter().filter_map(|(at, since)| Some((moved[*at]?, *since))).collect();
         self.counts = self.counts.iter().filter_map(|(at, count)| Some((moved[*at]?, *count))).collect();
         self.refused.clear();
+        self.forbidden.clear();
         self.next = Instant::now();
     }
 

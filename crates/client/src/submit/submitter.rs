@@ -3,11 +3,11 @@
 
 use super::backlog::Backlog;
 use super::outcome::Outcome;
-use super::task::{Command, SubmitTask};
-use super::window::SessionWindow;
+use super::task::{Command, Reply, SubmitTask};
+use super::window::{InFlight, SessionWindow};
 use crate::error::ClientError;
 use crate::gateways::Pool;
-use quorate_types::{Number, SignedTransaction, TransactionId, TransactionNonce, limits};
+use quorate_types::{Number, SignedTransaction, Transaction, TransactionId, TransactionNonce, limits};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
@@ -54,21 +54,26 @@ impl Submitter {
         self.window.lowest_in_flight(nonce)
     }
 
+    /// Counts the number of `transaction` as in flight, for as long as the result lives.
+    pub(crate) fn enter(&self, transaction: &Transaction) -> InFlight<'_> {
+        self.window.enter(transaction)
+    }
+
     /// Sends a transaction, repeatedly if necessary, until its outcome is proven, gateways refuse
     /// it, or the deadline passes. `window` is how many numbers the ledger accepts in a session,
-    /// counted from the lowest unused one.
+    /// counted from the lowest unused one. `entry` is what [`Self::enter`] has returned for the number.
     ///
     /// Set `replaceable` if the caller can sign the same operations again with another number. This
     /// function then does not send a transaction whose number the ledger would refuse. Instead, it
     /// returns an outcome for which [`Outcome::is_unsent`] is true.
     pub(crate) async fn submit(
         &self,
+        entry: &InFlight<'_>,
         id: TransactionId,
         transaction: Arc<SignedTransaction>,
         (window, replaceable): (u32, bool),
         deadline: Instant,
-    ) -> Result<Outcome, ClientError> {
-        let entry = self.window.enter(&transaction.transaction);
+    ) -> Result<Reply, ClientError> {
         let mut is_held_back = false;
         let outcome = async {
             // Wait until the transaction's number is less than `window` above the session's lowest
@@ -76,7 +81,7 @@ impl Submitter {
             // permits, so holding one during the wait would delay other sessions.
             entry.fits(window).await;
             if replaceable && self.window.is_blocked(transaction.transaction.nonce(), window) {
-                return Ok(Outcome::unsent(id));
+                return Ok((Outcome::unsent(id), None));
             }
             let _permit = self.in_flight.acquire().await.map_err(|_| ClientError::Closed)?;
             is_held_back = true;
@@ -93,7 +98,7 @@ impl Submitter {
                 // `set_used` must run before `entry` is dropped. Dropping `entry` wakes the waiting
                 // transactions. Without `set_used`, they would see this transaction's number as
                 // unused, and conclude that the session is blocked.
-                if matches!(&outcome, Ok(outcome) if outcome.done().is_some()) {
+                if matches!(&outcome, Ok((outcome, _)) if outcome.done().is_some()) {
                     entry.set_used();
                 }
                 outcome
@@ -101,13 +106,13 @@ impl Submitter {
             Err(_) if is_held_back => {
                 let why =
                     "the client has held it back, since the ledger is slow with its earlier transactions";
-                Ok(Outcome::Unknown { id, why: why.to_owned() })
+                Ok((Outcome::Unknown { id, why: why.to_owned() }, None))
             }
             Err(_) => {
                 let (reply, why) = oneshot::channel();
                 self.commands.send(Command::GiveUp { id, reply }).await.map_err(|_| ClientError::Closed)?;
                 let why = why.await.map_err(|_| ClientError::Closed)?;
-                Ok(Outcome::Unknown { id, why })
+                Ok((Outcome::Unknown { id, why }, None))
             }
         }
     }

@@ -11,7 +11,7 @@ use super::routes::{Attempts, MIN_AVOIDANCE, Route, TICK_INTERVAL, best};
 use super::stream::{STREAM_QUEUE, StreamEvent, SubmitStream};
 use crate::gateways::{Gateway, Known, Pool, Trust, may_come};
 use quorate_api::v1;
-use quorate_types::{ErrorCode, SignedTransaction, TransactionId, limits};
+use quorate_types::{ErrorCode, SignedTransaction, TransactionId, TransactionResult, limits};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,12 +47,15 @@ const OUTVOTED_RETRY_LIMIT: Duration = Duration::from_secs(2);
 /// How long the client avoids a gateway that is not ready.
 const NOT_READY_AVOIDANCE: Duration = Duration::from_millis(500);
 
+/// An outcome. If it is a refusal for a missing right, also the failure on which enough gateways agree (A20).
+pub(crate) type Reply = (Outcome, Option<TransactionResult>);
+
 /// A request from a caller to the background task that submits transactions.
 pub(crate) enum Command {
     Submit {
         id: TransactionId,
         transaction: Arc<SignedTransaction>,
-        reply: oneshot::Sender<Outcome>,
+        reply: oneshot::Sender<Reply>,
     },
     /// The caller's deadline passed. The task replies with a description of the last problem that
     /// it had in submitting the transaction.
@@ -65,7 +68,7 @@ pub(crate) enum Command {
 /// A pending transaction, and the channel that delivers its outcome to the caller.
 struct Submission {
     attempts: Attempts,
-    reply: oneshot::Sender<Outcome>,
+    reply: oneshot::Sender<Reply>,
 }
 
 pub(crate) struct SubmitTask {
@@ -269,7 +272,7 @@ impl SubmitTask {
                     }
                 }
                 self.prefer_the_fastest(index);
-                self.finish(id, outcome);
+                self.finish(id, (outcome, None));
             }
             Err(why) => {
                 let why = format!("{} sent a receipt that does not verify: {why}", self.routes[index].url);
@@ -291,7 +294,7 @@ impl SubmitTask {
         let Some(list) = self.submissions.get_mut(&id) else { return };
         let Some(first) = list.first() else { return };
         if permanent_fault(&self.trust.root(), &first.attempts.transaction) == Some(code) {
-            return self.finish(id, Outcome::Rejected { id, code });
+            return self.finish(id, (Outcome::Rejected { id, code }, None));
         }
         let pause = Duration::from_millis(u64::from(refused.retry_after_ms.max(20))).min(MAX_REFUSAL_PAUSE);
         // A16: a budget drains over a day, so waiting for it would only end in a timeout.
@@ -307,6 +310,7 @@ impl SubmitTask {
             ErrorCode::NumberOutsideWindow => first.attempts.started.elapsed() < WINDOW_RETRY_LIMIT,
             _ => false,
         };
+        let forbidden = forbidden_result(refused, id, code);
         let url = &self.routes[index].url;
         for Submission { attempts, .. } in list.iter_mut() {
             // Ignore a repeated refusal from this gateway. Otherwise each repetition would postpone
@@ -317,6 +321,7 @@ impl SubmitTask {
             attempts.problem = format!("{url} refuses it: {what} ({})", code.code());
             if !temporary {
                 attempts.refused.insert(index, code);
+                attempts.forbidden.extend(forbidden.clone().map(|result| (index, result)));
             }
             attempts.next = Instant::now() + pause;
         }
@@ -325,13 +330,13 @@ impl SubmitTask {
             self.prefer_another_than(index);
         }
         if !temporary {
-            self.weigh_refusals(id, if is_outvoted { ErrorCode::Pruned } else { code });
+            self.weigh_refusals(id, if is_outvoted { ErrorCode::Pruned } else { code }, forbidden);
         }
     }
 
     /// Ends the submission if f + 1 gateways refuse the transaction for the same reason, or if all
     /// gateways refuse it. If neither condition holds, sends the transaction to another gateway.
-    fn weigh_refusals(&mut self, id: TransactionId, code: ErrorCode) {
+    fn weigh_refusals(&mut self, id: TransactionId, code: ErrorCode, forbidden: Option<TransactionResult>) {
         let enough = match code {
             // `Pruned` means that a gateway has removed the transaction's block. Another gateway
             // may still have the block, so give up only after all gateways have refused.
@@ -340,10 +345,13 @@ impl SubmitTask {
         };
         let Some(first) = self.submissions.get(&id).and_then(|list| list.first()) else { return };
         let refused = &first.attempts.refused;
-        let agreeing = refused.iter().filter(|(_, other)| **other == code);
+        let agreeing = refused
+            .iter()
+            .filter(|(at, other)| **other == code && first.attempts.forbidden.get(at) == forbidden.as_ref());
         let gateways: Vec<String> = agreeing.map(|(other, _)| self.routes[*other].url.clone()).collect();
         if gateways.len() >= enough || refused.len() == self.routes.len() {
-            self.finish(id, Outcome::Refused { id, code, gateways });
+            let agreed = forbidden.filter(|_| gateways.len() >= enough);
+            self.finish(id, (Outcome::Refused { id, code, gateways }, agreed));
         } else {
             for Submission { attempts, .. } in self.submissions.get_mut(&id).into_iter().flatten() {
                 attempts.send_to_another(&mut self.routes, self.preferred);
@@ -401,7 +409,7 @@ impl SubmitTask {
         }
     }
 
-    fn finish(&mut self, id: TransactionId, outcome: Outcome) {
+    fn finish(&mut self, id: TransactionId, outcome: Reply) {
         let submissions = self.submissions.remove(&id).unwrap_or_default();
         for (outcome, submission) in std::iter::repeat_n(outcome, submissions.len()).zip(submissions) {
             // The caller may have stopped waiting. Then nobody needs the outcome.
@@ -413,6 +421,14 @@ impl SubmitTask {
         self.routes[index].invalid_answers += 1;
         self.prefer_another_than(index);
     }
+}
+
+/// The failure that `refused` names for the transaction `id`, if it is one that a gateway may decide (A20).
+fn forbidden_result(refused: &v1::Refused, id: TransactionId, code: ErrorCode) -> Option<TransactionResult> {
+    let (named, result) = TransactionResult::from_leaf_bytes(&refused.result).ok()?;
+    let TransactionResult::Failed { reason, .. } = result else { return None };
+    let is_of_gateways = matches!(code, ErrorCode::ApplicationFailed | ErrorCode::MalformedOperations);
+    (named == id && is_of_gateways && ErrorCode::from(reason) == code).then_some(result)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
 use crate::handed_over::takes;
+use crate::held_back::Submit;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Signer, Verified};
 use quorate_ledger::{Account, Admission, AdmissionControl, ExecutedBlock};
 use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Verdict};
@@ -11,6 +12,7 @@ use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, ErrorCode, Now, PublicKey, ReplicaId, Seq, TransactionId, TransactionNonce,
+    TransactionResult,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,18 +31,35 @@ fn refusal_of(code: ErrorCode) -> Refusal {
     Refusal::new(code, if code == ErrorCode::Busy { NEXT_SESSION_MS } else { 0 })
 }
 
+fn over_budget(retry_after_ms: u32) -> Refusal {
+    Refusal { over_budget: true, ..Refusal::new(ErrorCode::Busy, retry_after_ms) }
+}
+
 impl<S: Signer> Host<S> {
+    /// `is_current` says that the state includes every write that was acknowledged before `submits` arrived.
     pub(super) fn on_submits(
         &mut self,
         now: Now,
-        submits: Vec<(u64, Verified<HashedTransaction>)>,
+        submits: Vec<Submit>,
+        is_current: bool,
         output: &mut Output,
     ) {
         let (mut requests, mut counted) = (Vec::new(), BTreeMap::new());
         for (token, transaction) in submits {
             let id = transaction.id();
+            let refused = self.refuse(now, &transaction);
+            let forbidden = refused.is_none().then(|| self.forbid(now, &transaction)).flatten();
+            let may_be_granted = forbidden.is_some()
+                || matches!(refused, Some(Answer::Refused(Refusal { code: ErrorCode::Unregistered, .. })));
+            if may_be_granted && !is_current && self.checks_rights {
+                if !self.held_back.hold((token, transaction)) {
+                    let answer = Answer::Refused(Refusal::new(ErrorCode::Busy, NO_ROOM_MS));
+                    output.actions.push(Action::Answer { token, answer });
+                }
+                continue;
+            }
             if let Some(answer) =
-                self.refuse(now, &transaction).or_else(|| self.count(now, &transaction, &mut counted))
+                refused.or(forbidden).or_else(|| self.count(now, &transaction, &mut counted))
             {
                 output.actions.push(Action::Answer { token, answer });
                 continue;
@@ -57,6 +76,45 @@ impl<S: Signer> Host<S> {
             if !self.replica.has_request(&id) {
                 self.pooled.refund(payer, bytes);
             }
+        }
+    }
+
+    /// A20: the refusal of `transaction`, if its sender lacks a right in this replica's state. One that is in the
+    /// pool or in a block has left already, so its client waits for the outcome.
+    fn forbid(&self, now: Now, transaction: &HashedTransaction) -> Option<Answer> {
+        let asked = &transaction.signed().transaction;
+        let result = self.admission.forbids(asked).filter(|_| self.checks_rights)?;
+        let TransactionResult::Failed { reason, .. } = result else { return None };
+        if self.replica.has_request(&transaction.id()) || self.awaits_certificate(&asked.nonce()) {
+            return None;
+        }
+        // As at execution, the budget comes first.
+        let allowance = self.admission.allowance(&asked.sender, Account::of(asked), now.wall);
+        Some(Answer::Refused(if allowance.is_some_and(|allowance| allowance.is_exhausted()) {
+            over_budget(NEXT_BUDGET_MS)
+        } else {
+            Refusal { result: Some(result), ..Refusal::new(reason.into(), 0) }
+        }))
+    }
+
+    pub(super) fn on_caught_up(&mut self, current: Option<Seq>, output: &mut Output) {
+        if let Some(current) = current {
+            return self.held_back.found(current);
+        }
+        for (token, _) in self.held_back.end_round() {
+            let answer = Answer::Refused(Refusal::new(ErrorCode::NotReady, 200));
+            output.actions.push(Action::Answer { token, answer });
+        }
+    }
+
+    /// A20: admits or refuses the transactions that were held back, once the state is current.
+    pub(super) fn judge_held_back(&mut self, now: Now, output: &mut Output) {
+        if self.held_back.is_current(self.admission.height()) {
+            let submits = self.held_back.end_round();
+            self.on_submits(now, submits, true, output);
+        }
+        if self.held_back.begin_round() {
+            output.actions.push(Action::CatchUp);
         }
     }
 
@@ -80,7 +138,7 @@ impl<S: Signer> Host<S> {
             return None;
         };
         let retry_after_ms = u32::try_from(wait_ms).unwrap_or(u32::MAX).min(NEXT_BUDGET_MS);
-        Some(Answer::Refused(Refusal { code: ErrorCode::Busy, retry_after_ms, over_budget: true }))
+        Some(Answer::Refused(over_budget(retry_after_ms)))
     }
 
     fn awaits_certificate(&self, nonce: &TransactionNonce) -> bool {

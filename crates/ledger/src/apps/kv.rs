@@ -11,6 +11,7 @@ pub(crate) use sweeps::Sweeps;
 
 use crate::application::{Application, Execution, TransactionContext};
 use crate::namespace::Namespace;
+use crate::roles::ClientRights;
 use entry::Entry;
 use quorate_crypto::sha256;
 use quorate_types::lease::Holder;
@@ -104,7 +105,7 @@ impl Application for Kv {
                 state,
             );
         };
-        if let Some(index) = first_forbidden(&operations, state) {
+        if let Some(index) = state.rights.as_ref().and_then(|rights| first_forbidden(&operations, rights)) {
             let failure = Failure { reason: FailReason::Application, found: None };
             return failure.execution(index, context.output_limit, state);
         }
@@ -137,7 +138,7 @@ impl Application for Kv {
 
 /// Decodes the operations in `payload`. Returns `None` if `payload` is malformed, has too many
 /// operations, or uses a kind of operation that `rules` does not allow.
-fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
+pub(crate) fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
     let (operations, kind) = Operations::from_payload_with_kind(payload).ok()?;
     let known = kind <= rules.last_operation_kind && operations.0.len() <= rules.max_operations;
     known.then_some(operations)
@@ -145,8 +146,7 @@ fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operations> {
 
 /// A13: the index of the first operation that the sender's roles do not allow. Checks operations and
 /// not the leaves that they change, since a write also removes the expired keys of others.
-fn first_forbidden(operations: &[Operation], state: &Namespace<'_>) -> Option<usize> {
-    let rights = state.rights.as_ref()?;
+pub(crate) fn first_forbidden(operations: &[Operation], rights: &ClientRights<'_>) -> Option<usize> {
     let checked = if mutant(Mutant::CheckFirstOperation) { 1 } else { operations.len() };
     let needs = operations.iter().take(checked).map(Operation::need);
     rights.first_lacked(&Vec::from_iter(needs.map(|need| (need.rights, [&[need.kind], need.name].concat()))))

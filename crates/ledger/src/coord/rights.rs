@@ -1,8 +1,24 @@
 //! The rights that requests need. Grants name the leaves of entries.
 
 use super::Limits;
-use quorate_types::coord::{Code, ENTRY, Op, Put, Staged, Txn, entry_key};
+use crate::roles::ClientRights;
+use quorate_types::coord::{Code, ENTRY, Op, Put, Request, Staged, Txn, entry_key};
 use quorate_types::roles::{KeyRange, Rights};
+
+/// For each of `requests`, whether `rights` forbid it in every state. A lease's scope is in the state, so only
+/// execution can judge its renewal or its end. Those carry no data.
+pub(crate) fn forbidden(requests: &[Request], rights: ClientRights<'_>) -> Vec<bool> {
+    let mut limits = Limits::none();
+    limits.rights = Some(rights);
+    let required = requests.iter().map(|request| match request {
+        Request::Txn(txn) => limits.require_for(txn),
+        Request::Grant(grant) => limits.require(Rights::Write, &grant.scope),
+        Request::Compact(_) | Request::Advance(_) => limits.require(Rights::Write, &KeyRange::ALL),
+        Request::Renew(_) | Request::Revoke { .. } => Ok(()),
+        _ => limits.require_any_write(),
+    });
+    required.map(|required| required.is_err()).collect()
+}
 
 impl Limits<'_> {
     /// Requires `rights` on all users' keys in `range`.

@@ -3,7 +3,7 @@
 use super::State;
 use crate::budgets::{Account, Limits};
 use crate::roles::{ClientRights, HeldRoles, first_key, role_in, role_names};
-use quorate_types::roles::{Allowance, DEFAULT, KeyRange, Rights, Role};
+use quorate_types::roles::{Allowance, DEFAULT, Role};
 use quorate_types::{LedgerTime, PublicKey, rules};
 
 impl State {
@@ -15,12 +15,12 @@ impl State {
 
     /// Like [`State::rights`], but `None` if every key may do everything in `app`.
     pub(crate) fn limited_rights(&self, key: &PublicKey, app: &str) -> Option<ClientRights<'_>> {
-        (!self.roles.is_unlimited(app)).then(|| self.rights(key, app))
+        self.roles.limited_rights(self.leaves(), key, app)
     }
 
     /// A13: whether the client that has `key` may call `app`, which checks no rights itself.
     pub fn may_call(&self, key: &PublicKey, app: &str) -> bool {
-        self.limited_rights(key, app).is_none_or(|rights| rights.may(Rights::Write, &KeyRange::ALL))
+        self.limited_rights(key, app).is_none_or(|rights| rights.may_call())
     }
 
     /// The present roles of the client that has `key`, which outlast this state.

@@ -29,11 +29,16 @@ pub(crate) enum Found {
 }
 
 pub(crate) fn refused(txid: TransactionId, code: ErrorCode, retry_after_ms: u32) -> v1::Outcome {
-    refused_with(txid, Refusal::new(code, retry_after_ms))
+    refused_with(txid, &Refusal::new(code, retry_after_ms))
 }
 
-fn refused_with(txid: TransactionId, Refusal { code, retry_after_ms, over_budget }: Refusal) -> v1::Outcome {
-    let refused = v1::Refused { code: code.code().to_owned(), retry_after_ms, over_budget };
+fn refused_with(txid: TransactionId, refusal: &Refusal) -> v1::Outcome {
+    let refused = v1::Refused {
+        code: refusal.code.code().to_owned(),
+        retry_after_ms: refusal.retry_after_ms,
+        over_budget: refusal.over_budget,
+        result: refusal.result.as_ref().map(|result| result.leaf_bytes(&txid)).unwrap_or_default(),
+    };
     v1::Outcome { txid: txid.0.to_vec(), result: Some(v1::outcome::Result::Refused(refused)) }
 }
 
@@ -67,7 +72,7 @@ pub(crate) fn answered(txid: TransactionId, answer: &Answer) -> v1::Outcome {
             v1::outcome::Result::Receipt(receipt_with_id_to(&receipt(outcome), &txid))
         }
         Answer::Superseded(outcome) => v1::outcome::Result::Superseded(receipt_to(&receipt(outcome))),
-        Answer::Refused(refusal) => return refused_with(txid, *refusal),
+        Answer::Refused(refusal) => return refused_with(txid, refusal),
     };
     v1::Outcome { txid: txid.0.to_vec(), result: Some(result) }
 }

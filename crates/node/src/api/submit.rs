@@ -133,11 +133,11 @@ impl Service {
         // owner of the sender's key may learn that. So skip the lookup if the signature is
         // unverified (`Busy`) or invalid (`BadSignature`): anybody could have sent such a
         // transaction. A used number is refused as such before the budget counts, so `Busy` for an
-        // exhausted budget needs no lookup either.
-        if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) {
+        // exhausted budget needs no lookup either, nor does a missing right.
+        if matches!(refusal.code, ErrorCode::Busy | ErrorCode::BadSignature) || refusal.result.is_some() {
             return answered(id, answer);
         }
-        let (code, answer) = (refusal.code, Answer::Refused(*refusal));
+        let (code, answer) = (refusal.code, Answer::Refused(refusal.clone()));
         let read =
             self.slowly(move |service| Ok::<_, Status>(service.settle_refusal(&submitted, code, &answer)));
         read.await.unwrap_or_else(|_| refused(id, ErrorCode::NotReady, 100))

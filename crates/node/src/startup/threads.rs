@@ -14,7 +14,7 @@ use crate::pipeline::quota::ClientQuota;
 use crate::pipeline::shared::{Published, Shared, SharedParts};
 use crate::pipeline::signer::{CoreSigner, VoteSigner, longest_statement};
 use crate::pipeline::verify::{self, VerifyQueue};
-use crate::pipeline::{execution, inbound, log_thread, marks, reports, state_server};
+use crate::pipeline::{catch_up, execution, inbound, log_thread, marks, reports, state_server};
 use crate::startup::identity::LocalMember;
 use crate::startup::load::{Loaded, Resume};
 use quorate_codec::Caps;
@@ -308,7 +308,7 @@ fn spawn_inbound(
     links: PeerLinks,
     caps: Caps,
 ) -> [tokio::task::JoinHandle<()>; 2] {
-    let (shared, network) = (handles.shared.clone(), links.network.clone());
+    let (shared, network, core) = (handles.shared.clone(), links.network.clone(), handles.core.clone());
     // This task waits for the state's lock, so it stays away from the links' threads.
     let marks = tokio::spawn(async move {
         let replica = marks::Running { shared: &shared, network: &network };
@@ -320,6 +320,7 @@ fn spawn_inbound(
         };
         tokio::select! {
             () = shared.ended() => {}
+            () = catch_up::run(&shared, &core) => {}
             _ = async { tokio::join!(shared.marks.run(&replica), watch, crate::pipeline::voters::tell(&shared, &network)) } => {}
         }
     });

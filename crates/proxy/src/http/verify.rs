@@ -156,7 +156,7 @@ fn proven(trust: &TrustRoot, text: &str, sealed_on: &[LedgerId]) -> Result<Prove
         ProofFile::from_json(text).and_then(|file| file.verify(trust, sealed_on)).map_err(refused)?;
     Ok(match facts {
         Facts::Receipt(receipt, verified) => {
-            let done = ProvenOutcome { receipt, verified };
+            let done = ProvenOutcome::new(receipt, verified);
             let proven = Proven { outcome: Some(Outcome::executed(&done)), ..Proven::at("receipt", &header) };
             proven.with_content(done.receipt.transaction.transaction)
         }

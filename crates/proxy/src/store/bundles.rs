@@ -67,6 +67,18 @@ impl Flights {
         }
     }
 
+    /// Answers the requests of the bundle `id` that are `forbidden`, and takes them out of its flight. The first
+    /// flag is that of the opening. Returns whether other requests remain.
+    pub(super) fn deny(&self, id: TransactionId, forbidden: &[bool]) -> bool {
+        let mut all = lock(&self.all);
+        let Some(Flight { replies, .. }) = all.get_mut(&id) else { return false };
+        let mut flags = forbidden.iter().skip(1);
+        for reply in replies.extract_if(.., |_| flags.next() == Some(&true)) {
+            let _ = reply.send(Err(Error::Refused(Code::Denied)));
+        }
+        !replies.is_empty()
+    }
+
     /// Whether all callers of the bundle `id` still wait for it.
     pub(super) fn is_awaited(&self, id: TransactionId) -> bool {
         lock(&self.all).get(&id).is_some_and(|flight| !flight.replies.iter().any(Reply::is_closed))

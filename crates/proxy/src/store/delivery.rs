@@ -4,7 +4,7 @@ use super::ledger::{Fate, Ledger};
 use super::{Error, REQUEST_TIMEOUT, Shared, lock};
 use crate::judge::{Bar, Ticket};
 use quorate_types::TransactionId;
-use quorate_types::coord::Code;
+use quorate_types::coord::{Code, decode_bundle, encode_requests};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
@@ -27,23 +27,21 @@ pub(super) async fn deliver<L: Ledger>(
     };
     let submit = async {
         loop {
-            match ledger.send(&bundle).await {
+            let old = *lock(&current);
+            let payload = match ledger.send(&bundle).await {
                 Fate::Executed(height) => {
                     judge.pulse.committed(ticket);
                     return judge.note_proven(height);
                 }
-                Fate::Void => {
-                    let old = *lock(&current);
-                    // A write that has timed out must not get a new period of validity.
-                    if !flights.is_awaited(old) {
-                        return fail(Error::Timeout);
-                    }
-                    let Ok((id, again)) = ledger.sign_again(&bundle).await else {
-                        return fail(Error::Unsigned);
-                    };
-                    (*lock(&current), bundle) = (id, again);
-                    if flights.rename(old, id) {
-                        continue;
+                Fate::Void => L::payload(&bundle).to_vec(),
+                Fate::Forbidden(forbidden) => {
+                    // An empty transaction has used up the number.
+                    judge.pulse.committed(ticket);
+                    judge.standing.doubt();
+                    // The rest goes by itself, so that new forbidden requests cannot hold it up again.
+                    match without(L::payload(&bundle), &forbidden) {
+                        Some(rest) if flights.deny(old, &forbidden) => rest,
+                        _ => return fail(Error::Refused(Code::Unknown)),
                     }
                 }
                 Fate::Unregistered => {
@@ -56,6 +54,7 @@ pub(super) async fn deliver<L: Ledger>(
                     let is_final =
                         bar == Some(Bar::Removed) && timeout(REQUEST_TIMEOUT, shared.barrier()).await.is_ok();
                     fail(if is_final { Error::Refused(Code::Denied) } else { Error::Timeout });
+                    break;
                 }
                 Fate::Refused(error) => {
                     if error == Error::Throttled {
@@ -63,14 +62,32 @@ pub(super) async fn deliver<L: Ledger>(
                         judge.pulse.excused(ticket);
                     }
                     fail(error);
+                    break;
                 }
-                Fate::Unknown => {}
+                Fate::Unknown => break,
+            };
+            // A write that has timed out must not get a new period of validity.
+            if !flights.is_awaited(old) {
+                return fail(Error::Timeout);
             }
-            break;
+            let Ok((id, again)) = ledger.sign_bundle(payload).await else { return fail(Error::Unsigned) };
+            (*lock(&current), bundle) = (id, again);
+            if !flights.rename(old, id) {
+                break;
+            }
         }
         if let Ok(_place) = lost.try_acquire() {
             ledger.give_up(&bundle).await;
         }
     };
     tokio::join!(expire, submit);
+}
+
+/// The bundle `payload` without its `forbidden` requests. It keeps its length, which pays for the others' work.
+/// `None` if the flags do not fit the bundle.
+fn without(payload: &[u8], forbidden: &[bool]) -> Option<Vec<u8>> {
+    let mut requests = decode_bundle(payload).ok().filter(|requests| requests.len() == forbidden.len())?;
+    let mut flags = forbidden.iter();
+    requests.retain(|_| flags.next() == Some(&false));
+    (!*forbidden.first()? && forbidden.contains(&true)).then(|| encode_requests(&requests, payload.len()))
 }

@@ -82,6 +82,8 @@ pub(crate) enum Fate {
     Executed(u64),
     /// A proof shows that no block has executed it, and none ever will.
     Void,
+    /// It never executes, because its key lacks a right (A20). Each flag says whether that holds for a request.
+    Forbidden(Vec<bool>),
     /// Gateways say that its key may not send.
     Unregistered,
     /// Waiting for it is pointless. Its requests get this error.
@@ -117,11 +119,7 @@ pub(crate) trait Ledger: Source + Clone + Send + 'static {
         payload: Vec<u8>,
     ) -> impl Future<Output = Result<(TransactionId, Self::Signed), Unsigned>> + Send;
 
-    /// Signs the payload of a void bundle anew.
-    fn sign_again(
-        &self,
-        bundle: &Self::Signed,
-    ) -> impl Future<Output = Result<(TransactionId, Self::Signed), Unsigned>> + Send;
+    fn payload(bundle: &Self::Signed) -> &[u8];
 
     fn send(&self, bundle: &Self::Signed) -> impl Future<Output = Fate> + Send;
 

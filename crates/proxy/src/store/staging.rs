@@ -68,6 +68,7 @@ pub(super) async fn write(shared: &Arc<Shared>, txn: Txn) -> Result<Written, Err
     };
     let bytes = u32::try_from(length).expect("the request is short enough");
     let _admitted = shared.stagings.admitted.try_acquire_many(bytes).map_err(|_| busy())?;
+    shared.need_rights(&mut request).await?;
     let values = shared.take_values(&mut request, length, id)?;
     shared.need_upgrade().await?;
     let turn = timeout(TURN_TIMEOUT, shared.stagings.places.clone().acquire_owned()).await;
@@ -105,6 +106,23 @@ impl Drop for Revocation {
 impl Shared {
     pub(super) fn max_staged_bytes(&self) -> usize {
         WIDER_RULES.max_value_bytes(self.facts.max_tx_bytes) + self.facts.max_request_bytes()
+    }
+
+    /// Pieces name no key, so no gateway could keep those of a forbidden value out of the ledger. Their lease needs
+    /// the right to the whole scope. Each key beyond it is tried in a branch that never runs.
+    async fn need_rights(&self, request: &mut Request) -> Result<(), Error> {
+        let mut ops = Vec::new();
+        if let Request::Txn(txn) = request {
+            puts(txn, &mut ops);
+        }
+        let trials = Vec::from_iter(ops.into_iter().filter_map(|op| match op {
+            Op::Put(Put { key, .. }) if !self.scope.contains(key) => {
+                let put = Op::Put(Put { key: key.clone(), value: Some(Vec::new()), lease: Some(0) });
+                Some(Request::Txn(Txn { failure: vec![put], ..Txn::default() }))
+            }
+            _ => None,
+        }));
+        try_join_all(trials.iter().map(|trial| self.write(trial))).await.map(drop)
     }
 
     /// Replaces the longest values of `request`, which has `length` bytes, by the hashes of their pieces,

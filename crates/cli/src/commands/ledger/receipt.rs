@@ -212,7 +212,7 @@ fn verify(
         (Facts::Receipt(receipt, verified), claim) => {
             let held =
                 claim.map(|claim| claim.in_transaction(&receipt.transaction.transaction, &verified.result));
-            print_receipt(context, &signed, &ProvenOutcome { receipt, verified }, held.transpose()?);
+            print_receipt(context, &signed, &ProvenOutcome::new(receipt, verified), held.transpose()?);
         }
         (Facts::State(proof), claim) => {
             let subject = proof.subject(&trust.genesis().app);
@@ -386,7 +386,7 @@ fn show(context: &Context, path: &Path) -> Result {
         result: receipt.result.clone(),
         signers: receipt.certificate.signatures.iter().map(|(signer, _)| *signer).collect(),
     };
-    let done = ProvenOutcome { receipt: receipt.clone(), verified: claimed };
+    let done = ProvenOutcome::new(receipt.clone(), claimed);
     // The sender's name comes from the genesis. If no genesis is available, omit the name.
     let names = context.trust().map(|trust| KeyNames::in_genesis(&trust, [transaction.sender]));
     let names = names.unwrap_or_default();

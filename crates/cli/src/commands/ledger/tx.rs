@@ -245,7 +245,10 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
                 None => "committed".to_owned(),
                 Some((reason, _)) => format!("failed ({})", fail_text(reason)),
             };
-            let place = format!("block {} index {}", verified.height, verified.index);
+            let place = match done.withheld {
+                Some(_) => "at the gateways".to_owned(),
+                None => format!("block {} index {}", verified.height, verified.index),
+            };
             format!("{word}  {place}  {}\nsender  {}", time(verified.time.0), names.beside(&sender))
         });
     }

@@ -41,9 +41,11 @@ import { INSPECT, toJson, withJson } from "../json-form.js";
 /**
  * The ledger executed the transaction, and none of its operations took effect. `missingRight` is what the sender's
  * roles do not allow, such as `write the key "a"`. `isOverBudget` is null if another limit may be the cause. With
- * `isBusy`, a call of a contract has lacked fuel that it may get later.
+ * `isBusy`, a call of a contract has lacked fuel that it may get later. With `isWithheld`, gateways have kept it out of
+ * the ledger for a missing right, and the reason is their word. The receipt and the place are then those of the empty
+ * transaction with which the client has used up its number.
  * @typedef {Executed & Stopped & { kind: "failed", reason: string, operation: Operation | null,
- *   missingRight: string | null, isOverBudget: boolean | null, isBusy: boolean }} Failed
+ *   missingRight: string | null, isOverBudget: boolean | null, isBusy: boolean, isWithheld: boolean }} Failed
  */
 /**
  * The transaction `usedBy` took its number, so it will never be executed. The receipt is that of `usedBy`.
@@ -104,7 +106,9 @@ export function describeOutcome(outcome) {
       : "";
     return `committed in block ${outcome.height}${ending}`;
   }
-  if (outcome.kind === "failed") return `failed in block ${outcome.height}: ${outcome.why}`;
+  if (outcome.kind === "failed") {
+    return `failed ${outcome.isWithheld ? "at the gateways" : `in block ${outcome.height}`}: ${outcome.why}`;
+  }
   if (outcome.kind === "refused") return `was refused by ${outcome.gateways.join(", ")}: ${outcome.why}`;
   if (outcome.kind === "unknown") return `has no known outcome yet (${outcome.code}): ${outcome.why}`;
   return `can never be executed: ${outcome.why}`;
@@ -113,9 +117,15 @@ export function describeOutcome(outcome) {
 /** @param {Outcome | NotFound} outcome */
 export const isFinal = ({ kind }) => kind !== "refused" && kind !== "unknown";
 
-/** @param {Receipt} receipt A verified one. @param {number[]} signers @returns {Committed | Failed} */
-export function executed(receipt, signers) {
-  const { transaction: signed, result, header, transactionPath } = receipt;
+/**
+ * @param {Receipt} receipt A verified one.
+ * @param {number[]} signers
+ * @param {{ transaction: SignedTransaction, result: Result }} [withheld] The transaction whose number that of `receipt`
+ *   has used up, and the failure for which gateways have refused it (A20).
+ * @returns {Committed | Failed}
+ */
+export function executed(receipt, signers, withheld) {
+  const [{ transaction: signed, result }, { header, transactionPath }] = [withheld ?? receipt, receipt];
   const { app, payload } = signed.transaction;
   const place = { txid: signed.id, height: header.height, index: transactionPath.index, timeMs: header.timeMs };
   const outputs = app === "kv" ? decodeOutputs(result.output) : [];
@@ -127,7 +137,7 @@ export function executed(receipt, signers) {
   const name = operation && ("key" in operation ? operation.key : "name" in operation ? operation.name : null);
   const named = name && FAILURES[reason]?.replace("#", () => quoted(fromUtf8(name) ?? hex(name)));
   const why = named ? `${named} (${code})` : String(describeFailure(result, app, payload));
-  const causes = { ...deniedBy(result, app, payload), isBusy: isBusy(result) };
+  const causes = { ...deniedBy(result, app, payload), isBusy: isBusy(result), isWithheld: Boolean(withheld) };
   return printable({ kind: "failed", code, why, reason, operation, ...causes, ...proven });
 }
 

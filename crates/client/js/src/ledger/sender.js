@@ -12,7 +12,7 @@ import { PATIENCE_MS } from "./gateway.js";
 import { TimeUp } from "./hedging.js";
 import { Numbers } from "./numbers.js";
 import { executed, expired, isFinal, superseded, unknown } from "./outcome.js";
-import { OWN, sizeOf } from "./receipts.js";
+import { OWN, hasFlaw, sizeOf } from "./receipts.js";
 import { hasAddedKv } from "./roles.js";
 import { memorySession } from "./session.js";
 import { proveState } from "./state.js";
@@ -22,6 +22,7 @@ import { provenRights } from "./values.js";
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { Signer } from "../format/keys.js" */
 /** @import { Operation } from "../format/operations.js" */
+/** @import { Result } from "../format/results.js" */
 /** @import { CallOptions, Core } from "./core.js" */
 /** @import { Outcome, Refused } from "./outcome.js" */
 /** @import { SessionNumber, Sessions } from "./session.js" */
@@ -30,7 +31,7 @@ import { provenRights } from "./values.js";
 
 const MAX_IN_FLIGHT = 1_024;
 const SIGNATURE_BYTES = 64;
-const [EXPIRED, NOT_REGISTERED] = ["Q0405", "Q0402"];
+const [EXPIRED, NOT_REGISTERED, BAD_SIGNATURE] = ["Q0405", "Q0402", "Q0401"];
 const EMPTY = { app: "kv", payload: encodeOperations([]) };
 
 export class Sender {
@@ -258,7 +259,12 @@ export class Sender {
 
   /** @param {SignedTransaction} signed @param {AbortSignal} signal */
   async #send(signed, signal) {
-    let outcome = await new Submission(this.#core, signed).send(signal);
+    const submission = new Submission(this.#core, signed);
+    let outcome = await submission.send(signal);
+    if (outcome.kind === "refused" && submission.forbidden) {
+      // A20: the refusal leaves a gap in the session, and a faulty gateway could still pass the transaction on.
+      outcome = await this.#useUp(outcome, signal, submission.forbidden);
+    }
     if (outcome.kind === "refused" && outcome.code === EXPIRED) outcome = await this.#settle(outcome, signal);
     const numbers = this.#numbersOf(signed);
     if ("receipt" in outcome) numbers?.used(signed.transaction);
@@ -293,15 +299,30 @@ export class Sender {
         const again = await new Submission(core, signed).send(signal);
         return isFinal(again) ? again : refusal;
       }
-      if (!isTooOld(error) || !this.#numbersOf(signed)) return refusal;
+      if (!isTooOld(error)) return refusal;
     }
+    return this.#useUp(refusal, signal);
+  }
+
+  /**
+   * Makes a refusal final with an empty transaction that has the same number, if this key has signed the refused one.
+   * @param {Refused} refusal
+   * @param {AbortSignal} signal
+   * @param {Result} [result] The failure, if gateways refuse it for a missing right.
+   * @returns {Promise<Outcome>}
+   */
+  async #useUp(refusal, signal, result) {
+    const [core, { signed }] = [this.#core, refusal];
+    if (!this.#numbersOf(signed) || (await hasFlaw(core.trust, signed, BAD_SIGNATURE))) return refusal;
     const empty = await abortable(this.#signed(EMPTY, signed.transaction, signal), signal).catch(() => null);
     const outcome = empty && (await new Submission(core, empty).send(signal));
     if (!outcome || !("receipt" in outcome)) return refusal;
     const { receipt } = outcome;
     if (equal(receipt.transaction.id, signed.id))
       return executed(receipt, await core.trust.signers(receipt.certificate));
-    return core.trust.genesis.excludes(validUntilMs, outcome.timeMs) ? superseded(signed, receipt) : refusal;
+    if (!core.trust.genesis.excludes(signed.transaction.validUntilMs, outcome.timeMs)) return refusal;
+    if (!result) return superseded(signed, receipt);
+    return executed(receipt, await core.trust.signers(receipt.certificate), { transaction: signed, result });
   }
 }
 

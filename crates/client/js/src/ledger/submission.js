@@ -1,6 +1,7 @@
 // Sends one signed transaction to more and more gateways, until one of them proves its outcome (C3).
-import { ProofError, isCode } from "../errors.js";
-import { BUDGET_EXHAUSTED } from "../format/results.js";
+import { LayoutError, ProofError, isCode } from "../errors.js";
+import { equal, hex } from "../format/bytes.js";
+import { BUDGET_EXHAUSTED, Result } from "../format/results.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, sleep } from "../wire/waiting.js";
 import { mayCome, summary } from "./failures.js";
@@ -23,8 +24,12 @@ const WINDOW_DOUBT_MS = 2_000;
 const MAX_PAUSE_MS = 1_000;
 const [BUSY, NOT_READY, PRUNED] = ["Q0502", "Q0503", "Q0509"];
 export const OUTSIDE_WINDOW = "Q0409";
+// The failures that gateways may decide (A20).
+const FORBIDDEN = ["Q0414", "Q0417"];
 
 export class Submission {
+  /** After a refusal for a missing right: the failure on which enough gateways agree. @type {Result | undefined} */
+  forbidden;
   /** @type {Inbox<{ gateway: Gateway, outcome?: Outcome, error?: unknown }>} */
   #inbox = new Inbox();
   #waiting = /** @type {Set<Gateway>} */ (new Set());
@@ -33,6 +38,8 @@ export class Submission {
   #notReady = /** @type {Set<Gateway>} */ (new Set());
   #attempts = /** @type {Map<Gateway, number>} */ (new Map());
   #refusals = /** @type {Map<Gateway, string>} */ (new Map());
+  /** The failures that gateways name, by what stands for them in `#refusals`. */
+  #results = /** @type {Map<string, Result>} */ (new Map());
   #failures = /** @type {Map<Gateway, Error>} */ (new Map());
   #begun = performance.now();
   #nextAttempt = 0;
@@ -118,7 +125,7 @@ export class Submission {
    * @param {Refused} refusal
    * @param {AbortSignal} signal
    */
-  async #onRefused(gateway, { code, retryAfterMs, overBudget: isOverBudget }, signal) {
+  async #onRefused(gateway, { code, retryAfterMs, overBudget: isOverBudget, result }, signal) {
     if (!isCode(code)) throw new ProofError("its refusal has no error code");
     if (code === BUSY && isOverBudget) {
       // That can last for hours, so it counts like a refusal, and is not waited out (A16).
@@ -132,7 +139,10 @@ export class Submission {
       if (code === NOT_READY) this.#notReady.add(gateway);
       await sleep(Math.min(retryAfterMs, MAX_PAUSE_MS), signal);
     } else {
-      this.#refusals.set(gateway, code);
+      // Gateways agree on a missing right only if they blame the same operation.
+      const forbidden = forbiddenResult(result, this.#signed.id, code);
+      if (forbidden) this.#results.set(hex(result), forbidden);
+      this.#refusals.set(gateway, forbidden ? hex(result) : code);
     }
     throw gateway.error("ABORTED", `it refuses the transaction: ${code}`);
   }
@@ -169,6 +179,25 @@ export class Submission {
       );
     if (code === undefined) return;
     const addresses = by(code).map((one) => one.address);
-    return code === BUDGET_EXHAUSTED ? overBudget(this.#signed, addresses) : refused(this.#signed, code, addresses);
+    if (code === BUDGET_EXHAUSTED) return overBudget(this.#signed, addresses);
+    const result = this.#results.get(code);
+    if (addresses.length > faults || addresses.length === gateways.length) this.forbidden = result;
+    return refused(this.#signed, result?.code ?? code, addresses);
   }
+}
+
+/**
+ * The failure that a refusal with `code` names for the transaction `id`, if it is one that a gateway may decide.
+ * @param {Uint8Array} leaf
+ * @param {Uint8Array} id
+ * @param {string} code
+ */
+function forbiddenResult(leaf, id, code) {
+  try {
+    const { txid, result } = Result.fromLeaf(leaf);
+    if (equal(txid, id) && result.kind === "failed" && result.code === code && FORBIDDEN.includes(code)) return result;
+  } catch (error) {
+    if (!(error instanceof LayoutError)) throw error;
+  }
+  return null;
 }

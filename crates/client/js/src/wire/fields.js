@@ -37,7 +37,7 @@ export const MESSAGES = {
   GetOutcomeRequest: { txid: "1 bytes", waitMs: "2 uint32", },
   Outcome: { txid: "1 bytes", receipt: "2 Receipt?", superseded: "3 Receipt?", refused: "4 Refused?",
     unknown: "5 Unknown?", },
-  Refused: { code: "1 string", retryAfterMs: "2 uint32", overBudget: "3 bool", },
+  Refused: { code: "1 string", retryAfterMs: "2 uint32", overBudget: "3 bool", result: "4 bytes", },
   Unknown: { why: "1 string", },
   Path: { index: "1 uint32", count: "2 uint32", siblings: "3 bytes[]", },
   Receipt: { tx: "1 Transaction", txPath: "2 Path", result: "3 bytes", resultPath: "4 Path", header: "5 Header",

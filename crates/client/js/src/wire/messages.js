@@ -8,7 +8,7 @@
  * @typedef {{ txid: Uint8Array, waitMs: number, }} GetOutcomeRequest
  * @typedef {{ txid: Uint8Array, receipt: Receipt | null, superseded: Receipt | null, refused: Refused | null,
  *   unknown: Unknown | null, }} Outcome
- * @typedef {{ code: string, retryAfterMs: number, overBudget: boolean, }} Refused
+ * @typedef {{ code: string, retryAfterMs: number, overBudget: boolean, result: Uint8Array, }} Refused
  * @typedef {{ why: string, }} Unknown
  * @typedef {{ index: number, count: number, siblings: Uint8Array[], }} Path
  * @typedef {{ tx: Transaction | null, txPath: Path | null, result: Uint8Array, resultPath: Path | null,

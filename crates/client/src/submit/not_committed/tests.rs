@@ -56,7 +56,7 @@ fn outcome(operations: Vec<Operation>, result: TransactionResult) -> Outcome {
         links: Vec::new(),
         handovers: Vec::new(),
     };
-    Outcome::executed(ProvenOutcome { receipt, verified })
+    Outcome::executed(ProvenOutcome::new(receipt, verified))
 }
 
 fn failed(reason: FailReason, operation: Operation) -> Outcome {

@@ -16,7 +16,7 @@ async fn c2_a_repeated_refusal_does_not_delay_the_next_attempt() {
     attempts.waiting.insert(0, Instant::now());
     task.submissions.insert(id, vec![Submission { attempts, reply: oneshot::channel().0 }]);
     let busy =
-        v1::Refused { code: ErrorCode::Busy.code().to_owned(), retry_after_ms: 1_000, over_budget: false };
+        v1::Refused { code: ErrorCode::Busy.code().to_owned(), retry_after_ms: 1_000, ..Default::default() };
     task.on_refused(0, id, &busy);
     let next = task.submissions[&id][0].attempts.next;
     task.on_refused(0, id, &busy);
@@ -75,14 +75,38 @@ async fn c3_an_attempt_ends_with_enough_equal_refusals_or_with_the_last_one() {
             assert!(outcome.try_recv().is_err(), "gateway {index} has not refused yet");
             let list = task.submissions.get_mut(&id).expect("the attempt goes on");
             list[0].attempts.waiting.insert(index, Instant::now());
-            task.on_refused(
-                index,
-                id,
-                &v1::Refused { code: code.code().to_owned(), retry_after_ms: 0, over_budget: false },
-            );
+            task.on_refused(index, id, &v1::Refused { code: code.code().to_owned(), ..Default::default() });
         }
         let code = codes[codes.len() - 1];
-        assert_eq!(outcome.try_recv(), Ok(Outcome::Refused { id, code, gateways: urls }));
+        assert_eq!(outcome.try_recv(), Ok((Outcome::Refused { id, code, gateways: urls }, None)));
+    }
+}
+
+/// One liar can neither make up a missing right, nor blame another operation of a writer's transaction.
+#[tokio::test]
+async fn a20_a_missing_right_counts_once_enough_gateways_name_the_same_failure() {
+    let failed = |operation| TransactionResult::Failed {
+        reason: quorate_types::FailReason::Application,
+        operation,
+        output: Vec::new(),
+    };
+    let committed = || TransactionResult::Committed { output: Vec::new() };
+    for (results, agreed) in [
+        (vec![failed(0), failed(1), failed(1)], Some(failed(1))),
+        ((0..4).map(failed).collect(), None),
+        (vec![committed(), committed()], None),
+    ] {
+        let (routes, _waiting) = routes(4);
+        let mut task = task(routes);
+        let (id, (reply, mut outcome)) = (TransactionId([1; 32]), oneshot::channel());
+        task.submissions.insert(id, vec![Submission { attempts: attempts(), reply }]);
+        for (index, result) in results.iter().enumerate() {
+            assert!(outcome.try_recv().is_err(), "gateway {index} has not refused yet");
+            task.submissions.get_mut(&id).unwrap()[0].attempts.waiting.insert(index, Instant::now());
+            let (code, result) = (ErrorCode::ApplicationFailed.to_string(), result.leaf_bytes(&id));
+            task.on_refused(index, id, &v1::Refused { code, result, ..Default::default() });
+        }
+        assert_eq!(outcome.try_recv().unwrap().1, agreed);
     }
 }
 
@@ -108,7 +132,7 @@ async fn c3_only_a_quorum_that_has_pruned_the_block_overrules_a_gateway_that_is_
         (2..4).for_each(refuse);
         assert_eq!(
             outcome.try_recv().ok(),
-            is_over.then_some(Outcome::Refused { id, code: Pruned, gateways })
+            is_over.then_some((Outcome::Refused { id, code: Pruned, gateways }, None))
         );
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn executed(
         handovers: Vec::new(),
         certificate,
     };
-    ProvenOutcome { receipt, verified }
+    ProvenOutcome::new(receipt, verified)
 }
 
 pub(super) fn expired(signed: &SignedTransaction, height: u64, time: u64) -> Outcome {

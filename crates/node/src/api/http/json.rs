@@ -127,7 +127,7 @@ async fn error(Path(code): Path<String>, _: Query<NoParameters>) -> Result<Json<
     params(Wait),
     request_body = Submitted,
     responses(
-        (status = 200, body = Outcome, description = "the outcome, with its outputs and its receipt"),
+        (status = 200, body = Outcome, description = "the outcome, with its outputs and its receipt; a failure for a missing right has no receipt"),
         (status = 202, body = Outcome, description = "no outcome within `wait_ms`, which is 0 by default without `expect`: send the same bytes again, or ask at `location`"),
         (status = 400, body = Problem, content_type = problem::TYPE, description = "the bytes are not a transaction"),
         (status = 409, body = Problem, content_type = problem::TYPE, description = "the transaction failed, and the request has `expect=committed`"),
@@ -153,7 +153,7 @@ async fn submit(
     let request =
         v1::SubmitAndWaitRequest { tx: Some(quorate_api::transaction_to(&signed)), wait_ms: wait.wait_ms() };
     let answer = service.submit_and_wait(request).await;
-    response(&service, answer, wait).await
+    response(&service, answer, Some(signed.transaction), wait).await
 }
 
 /// The outcome of a transaction, with the receipt that proves it.
@@ -180,19 +180,24 @@ async fn outcome(
     let txid = hex::decode(&txid).map_err(|_| Problem::input("a transaction id has 64 hex digits"))?;
     let request = v1::GetOutcomeRequest { txid, wait_ms: wait.wait_ms() };
     let answer = service.get_outcome(&reader, request).await?;
-    response(&service, answer, wait).await
+    response(&service, answer, None, wait).await
 }
 
-async fn response(service: &Service, answer: v1::Outcome, wait: Wait) -> Result<Response, Problem> {
+async fn response(
+    service: &Service,
+    answer: v1::Outcome,
+    sent: Option<Transaction>,
+    wait: Wait,
+) -> Result<Response, Problem> {
     let (expect, from_epoch) = (wait.expect, wait.from_epoch);
     let is_large = answer.encoded_len() > LARGE_OUTCOME_BYTES;
     let encode = move |service: &Service| {
-        let outcome = Outcome::of(answer, &service.shared.trust, from_epoch)?;
+        let outcome = Outcome::of(answer, sent.as_ref(), &service.shared.trust, from_epoch)?;
         let query = if from_epoch > 0 { format!("?from_epoch={from_epoch}") } else { String::new() };
         let place = [(header::LOCATION, format!("/v1/tx/{}{query}", outcome.txid))];
         Ok(if expect == Some(Expected::Committed) && outcome.code.is_some() {
             (place, Problem::not_committed(outcome)).into_response()
-        } else if outcome.receipt.is_some() {
+        } else if outcome.is_known() {
             Json(outcome).into_response()
         } else {
             (StatusCode::ACCEPTED, place, Json(outcome)).into_response()

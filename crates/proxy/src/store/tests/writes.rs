@@ -41,6 +41,22 @@ async fn concurrent_writes_share_bundles_and_get_their_own_outcomes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_forbidden_request_fails_no_other_in_its_bundle() {
+    let memory = Memory::new();
+    let store = memory.store().await;
+    memory.switch(|now| now.forbidden = Some(put("theirs", "1")));
+    let keys = ["a", "theirs", "b", "theirs", "c"];
+    for (key, written) in keys.iter().zip(join_all(keys.map(|key| store.write(put(key, "1")))).await) {
+        match written {
+            Ok(written) => assert_eq!(written.steps[0].events[0].key, key.as_bytes()),
+            Err(error) => assert_eq!((*key, error), ("theirs", Error::Refused(Code::Denied))),
+        }
+    }
+    assert_eq!(store.write(put("theirs", "1")).await.err(), Some(Error::Refused(Code::Denied)));
+    assert_eq!(store.mirror().latest().revision(), 4);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_heavy_request_is_padded_by_its_weight() {
     let store = testing::store().await;
     join_all((0..50).map(|n| store.write(put(&n.to_string(), [0; 3_000])))).await;

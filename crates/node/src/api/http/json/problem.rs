@@ -118,14 +118,13 @@ impl Problem {
     /// A transaction did not commit, or has not committed yet.
     pub(super) fn not_committed(outcome: Outcome) -> Self {
         let code = outcome.code.and_then(|code| code.parse().ok()).unwrap_or(ErrorCode::Internal);
-        let status =
-            if outcome.receipt.is_some() { StatusCode::CONFLICT } else { StatusCode::REQUEST_TIMEOUT };
+        let status = if outcome.is_known() { StatusCode::CONFLICT } else { StatusCode::REQUEST_TIMEOUT };
         let detail = outcome.why.clone().unwrap_or_default();
         Self { status: status.as_u16(), detail, outcome: Some(Box::new(outcome)), ..Self::from(code) }
     }
 
     /// The gateway refused a transaction.
-    pub(super) fn refused(v1::Refused { code, retry_after_ms, over_budget }: v1::Refused) -> Self {
+    pub(super) fn refused(v1::Refused { code, retry_after_ms, over_budget, .. }: v1::Refused) -> Self {
         let code = code.parse().unwrap_or(ErrorCode::Internal);
         let problem =
             Self { retry_after_ms: (retry_after_ms > 0).then_some(retry_after_ms), ..Self::from(code) };

@@ -10,7 +10,7 @@ use quorate_crypto::transaction_id;
 use quorate_proof::TrustRoot;
 use quorate_types::effects::effects;
 use quorate_types::operation::StoredValue;
-use quorate_types::{Epoch, ErrorCode, LedgerTime, TransactionResult, operation};
+use quorate_types::{Epoch, ErrorCode, LedgerTime, Transaction, TransactionResult, operation};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -342,7 +342,8 @@ pub(super) struct Outcome {
     pub(super) txid: String,
     /// One of: committed, failed, superseded, unknown. `superseded` means that the ledger executed
     /// another transaction with the same session and sequence number, so this one can never be
-    /// executed.
+    /// executed. A transaction whose sender lacks a right has `failed` without a block or a receipt:
+    /// the gateway has not passed it on, and its number is still unused.
     outcome: &'static str,
     /// Why the transaction did not commit, or why its outcome is unknown. `quorate explain CODE`
     /// says more.
@@ -371,13 +372,23 @@ pub(super) struct Outcome {
 }
 
 impl Outcome {
-    pub(super) fn of(answer: v1::Outcome, trust: &TrustRoot, from_epoch: u64) -> Result<Self, Problem> {
+    /// `sent` is the transaction, if the request has submitted it.
+    pub(super) fn of(
+        answer: v1::Outcome,
+        sent: Option<&Transaction>,
+        trust: &TrustRoot,
+        from_epoch: u64,
+    ) -> Result<Self, Problem> {
         use v1::outcome::Result as WireResult;
         let txid = hex::encode(&answer.txid);
         let (receipt, is_superseded) = match answer.result {
             Some(WireResult::Receipt(receipt)) => (receipt, false),
             Some(WireResult::Superseded(receipt)) => (receipt, true),
-            Some(WireResult::Refused(refused)) => return Err(Problem::refused(refused)),
+            Some(WireResult::Refused(refused)) => {
+                let forbidden = sent.zip(TransactionResult::from_leaf_bytes(&refused.result).ok());
+                let (sent, (_, result)) = forbidden.ok_or_else(|| Problem::refused(refused))?;
+                return Ok(Self::without_block(txid, Decoded::of(&sent.app, &sent.payload, &result)));
+            }
             Some(WireResult::Unknown(unknown)) => {
                 let (code, why) = (Some(ErrorCode::Unknown), Some(unknown.why));
                 return Ok(Self::without_block(
@@ -403,6 +414,10 @@ impl Outcome {
             receipt: Some(receipt.to_json()),
             ..Self::without_block(txid, decoded)
         })
+    }
+
+    pub(super) fn is_known(&self) -> bool {
+        self.code != Some(ErrorCode::Unknown.code())
     }
 
     fn without_block(txid: String, decoded: Decoded) -> Self {
