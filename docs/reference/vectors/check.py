@@ -499,7 +499,8 @@ def genesis_3() -> None:
     client, operator = (public_key(genesis[kind][0]["key"]) for kind in ("client", "operator"))
     members = [short(one["name"].encode()) + public_key(one["vote"]) + public_key(one["transport"]) for one in genesis["member"]]
     role, acme = short(b"acme"), grant("kv", 3, b"\1acme/", b"\1acme0")
-    changes = b"\6" + u32(7) + b"\x0c" + short(b"coord") + b"\x15" + short(b"coord") + b"\x0e" + short(b"default") + grant(None, 3)
+    changes = b"\6" + u32(7) + b"\x0c" + short(b"coord") + b"\x15" + short(b"coord")
+    changes += b"\x0e" + short(b"default") + grant(None, 3)
     changes += b"\x0d" + role + acme + b"\x11" + role + u64(10 << 20) + b"\x0f" + role + client
     changes += b"\5" + short(b"spare") + spare + b"\1" + operator
     equal("changes", changes, genesis["ledger"]["changes"])

@@ -1,15 +1,11 @@
-//! A new ledger begins with the rules and changes of its genesis, and makes block 1 by itself.
+//! A new ledger begins with the rules and changes of its genesis, and makes block 1 by itself. These
+//! tests start nodes directly, because a testnet's supervisor sends a transaction.
 
-use super::reopening::json;
+use super::reopening::{Nodes, json};
 use quorate_types::raise;
 use quorate_types::rules::{NEWEST, RELEASED};
 use std::time::Duration;
 use support::harness::{Net, Place, same_in_all, until, words};
-
-/// Starts `nodes`. With `--only`, the testnet sends no transaction.
-fn start(net: &Net<'_>, nodes: &str) {
-    net.succeed(&["testnet", "up", "--detach", "--only", nodes]);
-}
 
 fn read(net: &Net<'_>, file: &str) -> String {
     std::fs::read_to_string(net.dir().join(file)).unwrap()
@@ -19,15 +15,16 @@ fn read(net: &Net<'_>, file: &str) -> String {
 async fn m9_clients_wait_for_block_1_and_never_answer_from_the_genesis() {
     let place = Place::new();
     let net = place.new_testnet(&[]);
-    start(&net, "1,2");
+    let too_few = Nodes::start(&net, "node1 node2");
+    until("a node answers", || net.status().1.to_string().contains("starting"));
     let client = net.client().await;
     let hasty = client.with_timeout(Duration::from_secs(6));
     assert!(hasty.access().rules_version(raise::LEDGER).await.is_err());
     assert!(hasty.access().since(0).role("default").await.is_err());
-    net.succeed(&words("testnet down"));
+    drop(too_few);
 
     // Without their primary, these members say for some seconds that they have no block.
-    start(&net, "1,2,3");
+    let _nodes = Nodes::start(&net, "node1 node2 node3");
     assert_eq!(client.current_height().await.unwrap(), 1);
     let access = client.access().since(0);
     assert_eq!(access.rules_version(raise::LEDGER).await.unwrap(), RELEASED);
@@ -40,7 +37,7 @@ async fn m9_clients_wait_for_block_1_and_never_answer_from_the_genesis() {
 fn m9_a_pair_makes_block_1_which_copies_backups_and_reopenings_take() {
     let place = Place::new();
     let net = place.new_testnet(&["--standby", "--checkpoint-every", "4"]);
-    start(&net, "0,1");
+    let nodes = Nodes::start(&net, "node0 node1");
     until("both have block 1", || same_in_all(&net, "executed") == Some(1));
     net.succeed(&words("why"));
     net.succeed(&words("backup create young --dir node0"));
@@ -49,10 +46,11 @@ fn m9_a_pair_makes_block_1_which_copies_backups_and_reopenings_take() {
     net.succeed(&["--timeout", "60s", "sql", "query", "select * from state"]);
     net.text("sql check --replay");
     until("the standby has the write", || same_in_all(&net, "executed").is_some());
-    net.succeed(&words("testnet down"));
+    drop(nodes);
     assert_eq!(json(&net, "verify node0 --replay")["replayed"], true);
 
     assert!(read(&net, "genesis.toml").contains("changes = "));
+    net.up();
     json(&net, "testnet reopen --wait 60s");
     let genesis = read(&net, "genesis.toml");
     assert!(genesis.contains(&format!("format = 3\nrules = {RELEASED}\n")), "{genesis}");

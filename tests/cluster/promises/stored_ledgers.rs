@@ -188,6 +188,21 @@ fn a_ledger_with_trades_replays_to_the_same_headers() {
     assert_eq!(verified["head"], "8aad60d3fe30e38949346a4f980801251b6b5a93557842cd62a362de299a3cb7");
 }
 
+/// The head covers the state of block 0. So this test fails if the genesis or its changes compute anything else.
+#[test]
+fn a_ledger_with_roles_in_its_genesis_replays_to_the_same_headers_and_goes_on() {
+    let place = Place::new();
+    let net = place.unpacked("genesis-3", "founded");
+    let verified = json(&net, "verify node0 --replay");
+    assert_eq!(verified["ledger"], "57f3f28721feb3a5935abecc051268213ca7c56fa6b17953131c8f46fb9d81f0");
+    assert_eq!(verified["head"], "facc10c8cb6df806ce6c4791e44d57c4f661f6de5b9c7806e8baf4cbd8b0910e");
+    net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
+    until("the client writes", || net.run(&["kv", "put", "price", "4"]).status.success());
+    runs_with_rules(&net, 7);
+    let by_operator = ["--timeout", "60s", "--key", "keys/operator.pem", "kv", "put", "price", "5"];
+    assert_eq!(net.fail(&by_operator, 5)["code"], "Q0417");
+}
+
 #[test]
 fn a_pair_of_version_0_2_opens_whole_and_goes_on() {
     let place = Place::new();

@@ -203,13 +203,16 @@ def test_one_liar_can_neither_hide_nor_invent_an_expiry(net: Net) -> None:
 def test_a_read_waits_for_block_1(tmp_path: Path) -> None:
     net = new_net(tmp_path)
     # Without their primary, these members say for some seconds that they have no block.
-    net.run("testnet", "up", "--detach", "--only", "1,2,3")
+    run = [net.program, "node", "run", "--dir"]
+    nodes = [subprocess.Popen([*run, net.directory / f"node{at}"], stderr=subprocess.DEVNULL) for at in (1, 2, 3)]
     try:
-        with Client.connect(net.directory / "genesis.toml", timeout=60) as client:
+        with connect(net, timeout=60) as client:
             assert client.get_current("a").height == 1
             assert list(client.applications()) == ["kv", "coord"]
     finally:
-        net.run("testnet", "down")
+        for node in nodes:
+            node.terminate()
+            node.wait()
 
 
 def test_a_watch_can_begin_before_the_first_block(tmp_path: Path) -> None:

@@ -141,7 +141,7 @@ fn refusals(file: &str) -> Vec<Value> {
 
 #[test]
 fn p2_only_the_primary_of_a_pair_counts() {
-    let genesis = Genesis { standby: true, ..example(2) };
+    let genesis = quorate_types::Genesis { standby: true, ..example(2) };
     let (file, bytes) = (genesis_file::print(&genesis), genesis.canonical_bytes());
     let ledger = Ledger(TrustRoot::from_genesis(genesis).unwrap());
     let vectors = json!({
