@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import Net, new_net
+from conftest import Net, _wait_for_port, new_net
 from test_lies import connect, gateways, lying
 
 import quorate_client.lists
@@ -206,6 +206,8 @@ def test_a_read_waits_for_block_1(tmp_path: Path) -> None:
     run = [net.program, "node", "run", "--dir"]
     nodes = [subprocess.Popen([*run, net.directory / f"node{at}"], stderr=subprocess.DEVNULL) for at in (1, 2, 3)]
     try:
+        for address in gateways(net)[1:]:
+            _wait_for_port(int(address.rpartition(":")[2]))
         with connect(net, timeout=60) as client:
             assert client.get_current("a").height == 1
             assert list(client.applications()) == ["kv", "coord"]
