@@ -218,7 +218,7 @@ fn dev_can_confine_its_clients_as_a_new_ledger_does() {
         "$q" kv put alice/price 17; "$q" kv put bob/price 18 --key "$bob"; "$q" kv get alice/price --key "$bob"
         "$q" kv put bob/price 1 2>&1 | grep Q0417
         "$q" kv delete alice/price --key "$bob" 2>&1 | grep Q0417
-        "$q" key new --out stranger.pem; "$q" kv get alice/price --key stranger.pem 2>&1 | grep Q0304"#;
+        "$q" key new --out stranger.pem; "$q" kv get alice/price --key stranger.pem --consistency current 2>&1 | grep Q0304"#;
     let dev = format!("dev --private --port 0 --address {} -- sh -c", place.address);
     place.succeed(&[&words(&dev)[..], &[script, place.program.to_str().unwrap()]].concat());
 }
