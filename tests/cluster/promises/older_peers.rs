@@ -39,7 +39,10 @@ async fn the_log_and_why_name_the_version_of_a_refused_peer() {
         let log = std::fs::read_to_string(net.dir().join("node0/node.log")).unwrap();
         log.lines().any(|line| line.contains("refused") && line.contains(NAMED))
     });
-    until("`why` names the version", || String::from_utf8_lossy(&net.run(&["why"]).stdout).contains(NAMED));
+    // Beside the testnet's files, `why` would only say that the supervisor has killed node3.
+    std::fs::copy(net.dir().join("genesis.toml"), place.path("genesis.toml")).unwrap();
+    let why = || place.run(&["why", "--genesis", "genesis.toml"]).stdout;
+    until("`why` names the version", || String::from_utf8_lossy(&why()).contains(NAMED));
     assert!((0..3).all(|peer| !mock.stats(ReplicaId::new(peer)).connected));
     net.succeed(&["kv", "put", "after", "1"]);
     mock.close().await;

@@ -6,7 +6,7 @@ use support::harness::Place;
 #[test]
 fn new_recovered_restored_and_reopened_directories_have_format_5() {
     let place = Place::new();
-    let net = place.unpacked("backups", "244d9de");
+    let net = place.unpacked("backups", "242e14db");
     let check = |node: &str, line: &str| {
         let data = net.dir().join(node).join("data");
         let meta = std::fs::read_to_string(data.join("META.toml")).unwrap();
