@@ -214,8 +214,8 @@ test("an invented epoch or genesis is not believed", async () => {
 test("a node that lacks a method is passed over, and if all lack it they must be upgraded", async () => {
   const unknown = () => Promise.reject(refusal("UNIMPLEMENTED"));
   const lies = { GetHeaders: unknown, ReadList: unknown };
+  for (const call of [headers, keys]) assert.ok(await call((await deceived(3, lies)).ledger));
   for (const call of [headers, keys]) {
-    assert.ok(await call((await deceived(3, lies)).ledger));
     await assert.rejects(call((await deceived(4, lies)).ledger), { code: "Q0505", message: /upgrade the nodes/ });
   }
 });
