@@ -21,7 +21,8 @@ function write(writer, pick, calls, { names, flaws }) {
   const padding = " ".repeat(flaw === "large" ? 200 : pick(0, 0, 0, 30, 120));
   const data = `${flaw && kind !== "putFor" ? BAD_DATA : ""}${calls.length}${padding}`;
   const call = { flaw, target: `${kind === "append"} ${name}`, mark: kind === "delete" ? `delete ${name}` : data };
-  writer[kind](name, data, flaw ? BAD_LIFETIME : 1_000).then(
+  const rest = kind === "delete" ? [] : kind === "putFor" ? [data, flaw ? BAD_LIFETIME : 1_000] : [data];
+  writer[kind](name, ...rest).then(
     (written) => Object.assign(call, { written, isDone: true }),
     (error) => Object.assign(call, { error, isDone: true }),
   );

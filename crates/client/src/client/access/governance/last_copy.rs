@@ -141,14 +141,14 @@ async fn statuses_with_history(client: &Client) -> Vec<v1::Status> {
         {
             let status = statuses.iter_mut().find(|(own, status)| *own == url && status.history.is_none());
             if let Some(((_, status), headers)) = status.zip(headers.ok()) {
-                status.history = Some(history_of_old_node(status, headers.oldest));
+                status.history = Some(history_of_0_4(status, headers.oldest));
             }
         }
     }
     statuses.into_iter().map(|(_, status)| status).collect()
 }
 
-fn history_of_old_node(status: &v1::Status, first_block: u64) -> v1::History {
+fn history_of_0_4(status: &v1::Status, first_block: u64) -> v1::History {
     let has_gap = status.alarm(alarm::HISTORY_GAP).is_some();
     let votes = ["normal", "view-change", "standby"].contains(&status.state.as_str());
     let doubtful = has_gap.then_some((first_block, status.executed));
@@ -239,7 +239,7 @@ mod tests {
         assert_eq!(lost(&[whole("a"), damaged("b", (1, u64::MAX)), pruning("c")]), Some(800));
         let of_0_4 = |status: v1::Status, first_block| {
             let status = v1::Status { state: "normal".to_owned(), ..status };
-            v1::Status { history: Some(history_of_old_node(&status, first_block)), ..status }
+            v1::Status { history: Some(history_of_0_4(&status, first_block)), ..status }
         };
         assert_eq!(lost(&[whole("a"), fetching("b"), of_0_4(whole("c"), 1)]), None);
         assert_eq!(lost(&[whole("a"), fetching("b"), of_0_4(whole("c"), 301)]), Some(300));
