@@ -48,7 +48,7 @@ pub(crate) fn start_and_read(command: &mut Command) -> (Process, String) {
 
 /// A running proxy, and its addresses.
 pub(crate) struct Proxy {
-    pub(crate) process: Process,
+    _process: Process,
     pub(crate) etcd: String,
     consul: String,
     kubernetes: String,
@@ -65,7 +65,7 @@ impl Proxy {
         let ports: Value = serde_json::from_str(&line).unwrap();
         let [etcd, consul, kubernetes] =
             ["etcd", "consul", "kubernetes"].map(|name| ports[name].as_str().unwrap().to_owned());
-        Self { process, etcd, consul, kubernetes }
+        Self { _process: process, etcd, consul, kubernetes }
     }
 
     /// Calls etcd's JSON interface.
