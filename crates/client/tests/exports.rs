@@ -78,7 +78,7 @@ async fn write_from_tasks(writer: Writer) -> Result<Seq, Box<dyn std::error::Err
 async fn roles_from_a_task(client: Client, key: PublicKey) -> Result<(), Box<dyn std::error::Error>> {
     let read = tokio::spawn(async move {
         let access = client.access();
-        tokio::try_join!(access.client_rights(key), access.roles(), access.change_proposals())
+        tokio::try_join!(access.client_rights(key), access.roles(), access.proposals())
     });
     let _: (ClientRights, Vec<roles::Role>, Vec<ChangeProposal>) = read.await??;
     Ok(())

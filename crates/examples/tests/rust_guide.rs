@@ -154,7 +154,7 @@ async fn guide() -> Result {
     for grant in write.grants().ok_or("no such permission")? {
         changes.push(LedgerChange::AddGrant { role: "shop".into(), grant });
     }
-    operator.access().propose_changes(changes).await?.committed()?;
+    operator.access().propose(changes).await?.committed()?;
 
     client.kv().put("shop/price", "17").await?.committed()?;
     if let Some(Denial::MissingRight { operation, need }) = client.kv().put("hello", "you").await?.denial() {
@@ -166,7 +166,7 @@ async fn guide() -> Result {
 
     // The other examples need all rights again.
     let restore = LedgerChange::AddGrant { role: "default".into(), grant: Grant::EVERYTHING };
-    operator.access().propose_changes(vec![restore]).await?.committed()?;
+    operator.access().propose(vec![restore]).await?.committed()?;
     Ok(())
 }
 

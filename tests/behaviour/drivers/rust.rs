@@ -331,7 +331,7 @@ async fn call(request: Request) -> Result<Value, Error> {
         "contract_watch" => proven((), client.contract(word(0)).watch(1).next().await?),
         "clients" => listed(&access.clients().await?),
         "operators" => listed(&access.operators().await?),
-        "proposals" => listed(&access.change_proposals().await?),
+        "proposals" => listed(&access.proposals().await?),
         "members" => {
             let known = access.membership().await?;
             marked((), &known, known.unproven())
