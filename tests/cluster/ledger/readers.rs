@@ -244,7 +244,7 @@ async fn a_backup_fetches_a_large_part_of_the_state_in_slices() {
     let data = net.dir().join("earlier/data");
     copy(&net.dir().join("node0"), &net.dir().join("earlier"));
     let mut meta: toml::Table = std::fs::read_to_string(data.join("META.toml")).unwrap().parse().unwrap();
-    meta["format"] = limits::MARKED_STORE_FORMAT.into();
+    meta["format"] = 2.into();
     std::fs::write(data.join("META.toml"), meta.to_string()).unwrap();
     let _locked = StateFile::open(&data.join(state_file::NAME)).unwrap();
     net.up();

@@ -171,9 +171,6 @@ pub(super) fn run(context: &Context, command: Command) -> Result<u8> {
         Command::Node(Node::Run { file, listen, peer_listen, with_parent }) => {
             node::run(context, &file, (listen, peer_listen), with_parent)
         }
-        Command::Node(Node::Downgrade { store_format, file }) => {
-            node::downgrade(context, &file, &store_format)
-        }
         Command::Node(Node::Recover { file, wait }) => online(node::recover(&wait.onto(context), &file)),
         Command::Node(Node::SetAside { file }) => backup::set_aside(context, &file),
         Command::Node(Node::Supply { source, file }) => node::history::supply(context, &source, &file),

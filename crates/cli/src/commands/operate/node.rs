@@ -16,7 +16,7 @@ use crate::parent::die_with;
 use crate::schema::{Document, Schema};
 use clap::Subcommand;
 use nix::errno::Errno;
-use quorate_node::{Downgrade, FileConfig};
+use quorate_node::FileConfig;
 use quorate_storage::directory::has_running_node;
 use quorate_types::ErrorCode;
 use serde::Serialize;
@@ -58,14 +58,6 @@ pub(crate) enum Node {
         /// Die when the process with this pid dies
         #[arg(long, hide = true)]
         with_parent: Option<u32>,
-    },
-    /// Convert a stopped node's data directory to an older store format, which older releases can read
-    Downgrade {
-        /// The store format: 4 for versions 0.2.0 and 0.3.0. Formats 3 and 4 are also possible after a raise of the rules
-        #[arg(long, value_name = "N", default_value = "1", value_parser = ["1", "3", "4"])]
-        store_format: String,
-        #[command(flatten)]
-        file: NodeFile,
     },
     /// Replace the lost disk of a member
     #[command(after_help = "Run this command twice on the machine that lost its disk:\n  1. While the node \
@@ -154,30 +146,6 @@ fn bad_log_level(why: String) -> Failure {
         .fix("correct log.level in the configuration file, or QUORATE_LOG__LEVEL")
 }
 
-pub(crate) fn downgrade(context: &Context, file: &NodeFile, store_format: &str) -> Result {
-    let config = config_of(context, file)?;
-    let dir = config.node.dir.display().to_string();
-    let format = if let Ok(format @ 3..) = store_format.parse() {
-        quorate_node::downgrade_frames(&config, format)?
-    } else if let Downgrade::NewerRules(mark) = quorate_node::downgrade(&config)? {
-        let why = format!(
-            "this member has declared itself ready for version {} of the rules, but no release that uses \
-             store format 1 supports that version",
-            mark.version
-        );
-        return Err(Failure::input(format!("{dir} cannot go back to store format 1"), why)
-            .fix("keep this program, or go back less far with --store-format 3 or --store-format 4"));
-    } else {
-        1
-    };
-    let document = NODE_DOWNGRADE.of(&Downgraded { dir: dir.clone(), format });
-    context.output.data(&document, || format!("{dir} has store format {format}"));
-    context
-        .output
-        .note("next: start the older program; running this release would migrate the directory again");
-    Ok(())
-}
-
 /// Restores a member that has lost its disk (L2). The user runs the command twice. The first run
 /// creates a new data directory. The node can then follow the ledger, but cannot vote. The second
 /// run asks the members to admit the new directory, so that the node can vote again.
@@ -199,7 +167,7 @@ pub(crate) async fn recover(context: &Context, file: &NodeFile) -> Result {
             "next: start the node, and once it follows the ledger, run this command again with the key of a \
              client or operator: --key FILE",
         );
-        if read_genesis(&config.node.genesis)?.genesis().standby() {
+        if read_genesis(&config.node.genesis)?.genesis().standby {
             context.output.note(
                 "warning: this cannot bring back the primary of a pair; without its disk, see: quorate reopen --help",
             );
@@ -311,12 +279,6 @@ struct Initialised {
     store: String,
 }
 
-#[derive(Serialize, ToSchema)]
-struct Downgraded {
-    dir: String,
-    format: u32,
-}
-
 /// `step` is `store` once the data directory exists, and `named` once the members admit it.
 #[derive(Serialize, ToSchema)]
 #[serde(untagged)]
@@ -327,13 +289,11 @@ pub(super) enum Recovery {
 }
 
 const NODE_INIT: Document<Initialised> = Document::new("node.init");
-const NODE_DOWNGRADE: Document<Downgraded> = Document::new("node.downgrade");
 pub(super) const NODE_RECOVER: Document<Recovery> = Document::new("node.recover");
 
 pub(super) const DOCUMENTS: &[Schema] = &[
     NODE_INIT.schema(),
     check::NODE_CHECK.schema(),
-    NODE_DOWNGRADE.schema(),
     NODE_RECOVER.schema(),
     history::NODE_SUPPLY.schema(),
     history::NODE_GIVE_UP.schema(),
