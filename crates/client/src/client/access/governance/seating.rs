@@ -30,7 +30,7 @@ pub struct Seating<'a> {
 impl<'a> Seating<'a> {
     /// The members `set` of the ledger of `client`.
     pub fn new(client: &Client, set: &'a MemberSet) -> Self {
-        Self { set, has_standby: client.trust().genesis().standby() }
+        Self { set, has_standby: client.trust().genesis().standby }
     }
 
     /// The names of the members, in the order of their seats.
