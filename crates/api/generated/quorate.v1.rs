@@ -461,13 +461,10 @@ pub mod read_local_request {
         Session(SessionQuery),
         #[prost(message, tag = "8")]
         KvExpiring(KvExpiring),
-        /// Earlier versions of the node do not support the queries `kv_keys` and `topic_page`, and
-        /// answer them with `INVALID_ARGUMENT`.
         #[prost(message, tag = "9")]
         KvKeys(KvKeys),
         #[prost(message, tag = "10")]
         TopicPage(TopicPage),
-        /// Earlier versions of the node answer this query with `INVALID_ARGUMENT` too.
         #[prost(message, tag = "11")]
         KvScan(KvScan),
     }
@@ -495,8 +492,7 @@ pub struct ReadLocalResponse {
     /// A copy of `asked_ms` from the request: the time at which the client asked.
     #[prost(uint64, tag = "8")]
     pub asked_ms: u64,
-    /// Whether more entries may follow the last one of this answer. Earlier versions of the node do
-    /// not set this field: if it is absent, ask again until an answer has no entries.
+    /// Whether more entries may follow the last one of this answer.
     #[prost(bool, optional, tag = "9")]
     pub more: ::core::option::Option<bool>,
     /// Only for KvExpiring and KvScan: the cursor for the next page. If `more` is set, ask again with
@@ -563,7 +559,6 @@ pub mod read_list_request {
         /// Each page of this list comes from the newest state.
         #[prost(message, tag = "4")]
         Expiring(ExpiringSince),
-        /// Earlier versions of the node that have ReadList answer this list with `INVALID_ARGUMENT`.
         #[prost(message, tag = "7")]
         App(AppScan),
     }
@@ -620,8 +615,7 @@ pub struct TopicEntry {
     pub txid: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint64, tag = "4")]
     pub height: u64,
-    /// The public key of the client that signed this transaction. Earlier versions of the node do not
-    /// set this field.
+    /// The public key of the client that signed this transaction.
     #[prost(bytes = "vec", tag = "5")]
     pub sender: ::prost::alloc::vec::Vec<u8>,
 }
@@ -1128,11 +1122,11 @@ pub struct Status {
     /// Why the replica does not vote; empty if it does.
     #[prost(string, tag = "15")]
     pub why: ::prost::alloc::string::String,
-    /// The old name of `stable_checkpoint`. Earlier versions of the node set only this field.
+    /// The old name of `stable_checkpoint`.
     #[deprecated]
     #[prost(uint64, tag = "16")]
     pub base: u64,
-    /// The old name of `local_checkpoint`. Earlier versions of the node set only this field.
+    /// The old name of `local_checkpoint`.
     #[deprecated]
     #[prost(uint64, tag = "17")]
     pub stable: u64,
@@ -1148,7 +1142,7 @@ pub struct Status {
     /// The highest executed block that a certificate proves.
     #[prost(uint64, tag = "21")]
     pub certified: u64,
-    /// The old name of `pool_requests`. Earlier versions of the node set only this field.
+    /// The old name of `pool_requests`.
     #[deprecated]
     #[prost(uint64, tag = "22")]
     pub custody: u64,
@@ -1196,8 +1190,7 @@ pub struct Status {
     /// When the first certificate in this node's TLS files expires. Absent without TLS.
     #[prost(uint64, optional, tag = "62")]
     pub certificate_expires_ms: ::core::option::Option<u64>,
-    /// The name of the ledger's access mode. `Access.registry` lists the possible values. Earlier
-    /// versions of the node do not set this field.
+    /// The name of the ledger's access mode. `Access.registry` lists the possible values.
     #[prost(string, tag = "63")]
     pub registry: ::prost::alloc::string::String,
     /// How many keys the operators can lose and still approve changes, no matter which keys they lose.
@@ -1223,11 +1216,11 @@ pub struct Status {
     /// Present if this ledger was reopened from another one, and this node knows from which.
     #[prost(message, optional, tag = "70")]
     pub predecessor: ::core::option::Option<Predecessor>,
-    /// The same warnings as in `alarms`, for programs. Earlier versions of the node send none.
+    /// The same warnings as in `alarms`, for programs.
     #[prost(message, repeated, tag = "71")]
     pub alarm_details: ::prost::alloc::vec::Vec<Alarm>,
     /// What `why` says, for programs. One of: lacks-opening, not-admitted, admitted, lost-votes,
-    /// other. Only earlier versions of the node leave it empty.
+    /// other.
     #[prost(string, tag = "72")]
     pub why_kind: ::prost::alloc::string::String,
     /// Which old blocks this node has and wants. Releases up to 0.4 leave it out.
@@ -1977,8 +1970,7 @@ pub mod ledger_client {
             self.inner.unary(req, path, codec).await
         }
         /// Reads one page of a list. Unlike ReadLocal, it can read all pages from the state after the same
-        /// block. Only the pages of an AppScan have a proof. Earlier versions of the node answer with
-        /// `UNIMPLEMENTED`.
+        /// block. Only the pages of an AppScan have a proof.
         pub async fn read_list(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadListRequest>,
@@ -2096,7 +2088,7 @@ pub mod ledger_client {
             self.inner.unary(req, path, codec).await
         }
         /// Returns the headers of up to 256 consecutive blocks with their certificates, but without their
-        /// transactions. Earlier versions of the node answer with `UNIMPLEMENTED`.
+        /// transactions.
         pub async fn get_headers(
             &mut self,
             request: impl tonic::IntoRequest<super::GetHeadersRequest>,
@@ -2194,7 +2186,6 @@ pub mod ledger_client {
         }
         /// Returns what this node has seen of the protocol: its last 256 view events, and the votes for one
         /// of the last 256 executed slots, or for a slot in progress. The node keeps them in memory only.
-        /// Earlier versions of the node answer with `UNIMPLEMENTED`.
         pub async fn get_activity(
             &mut self,
             request: impl tonic::IntoRequest<super::GetActivityRequest>,
@@ -2507,7 +2498,7 @@ pub mod ledger_client {
             self.inner.unary(req, path, codec).await
         }
         /// Reads one page of a list, or queries a contract, and signs the answer. An answer that f + 1 members
-        /// have signed is true (X8). Earlier versions of the node answer with `UNIMPLEMENTED`.
+        /// have signed is true (X8).
         pub async fn read_signed(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadSignedRequest>,
@@ -2584,8 +2575,7 @@ pub mod ledger_server {
             tonic::Status,
         >;
         /// Reads one page of a list. Unlike ReadLocal, it can read all pages from the state after the same
-        /// block. Only the pages of an AppScan have a proof. Earlier versions of the node answer with
-        /// `UNIMPLEMENTED`.
+        /// block. Only the pages of an AppScan have a proof.
         async fn read_list(
             &self,
             request: tonic::Request<super::ReadListRequest>,
@@ -2619,7 +2609,7 @@ pub mod ledger_server {
             request: tonic::Request<super::GetBlockRequest>,
         ) -> std::result::Result<tonic::Response<super::Block>, tonic::Status>;
         /// Returns the headers of up to 256 consecutive blocks with their certificates, but without their
-        /// transactions. Earlier versions of the node answer with `UNIMPLEMENTED`.
+        /// transactions.
         async fn get_headers(
             &self,
             request: tonic::Request<super::GetHeadersRequest>,
@@ -2652,7 +2642,6 @@ pub mod ledger_server {
         ) -> std::result::Result<tonic::Response<super::Waits>, tonic::Status>;
         /// Returns what this node has seen of the protocol: its last 256 view events, and the votes for one
         /// of the last 256 executed slots, or for a slot in progress. The node keeps them in memory only.
-        /// Earlier versions of the node answer with `UNIMPLEMENTED`.
         async fn get_activity(
             &self,
             request: tonic::Request<super::GetActivityRequest>,
@@ -2744,7 +2733,7 @@ pub mod ledger_server {
             request: tonic::Request<super::GetContractCallsRequest>,
         ) -> std::result::Result<tonic::Response<super::ContractCalls>, tonic::Status>;
         /// Reads one page of a list, or queries a contract, and signs the answer. An answer that f + 1 members
-        /// have signed is true (X8). Earlier versions of the node answer with `UNIMPLEMENTED`.
+        /// have signed is true (X8).
         async fn read_signed(
             &self,
             request: tonic::Request<super::ReadSignedRequest>,

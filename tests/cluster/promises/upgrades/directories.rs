@@ -39,7 +39,7 @@ fn the_old_program_runs_on_new_restored_recovered_and_reopened_directories() {
     old(&net, "verify node1 --replay");
 
     json(&net, "reopen all node0 node1 node2 node3 --out new --yes");
-    old(&net, "verify new/node0");
+    old(&net, "verify new/node0 --genesis new/genesis.toml");
     let mut reopened = Mixed { net: Net { place: &place }, replicas: Vec::new() };
     for node in 0..4 {
         let mut command = reopened.command(OLD, &["node", "run", "--dir", &format!("new/node{node}")]);
