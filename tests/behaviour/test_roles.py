@@ -348,3 +348,15 @@ def test_an_exhausted_budget_is_a_prompt_refusal_until_it_is_raised(
             assert client("resubmit").value == "committed"
         assert write("later").value is None
     assert [other.value(name + key) for key in ("refused", "behind", "later")] == [None, None, b"v"]
+
+
+def test_a_gateway_cannot_put_its_own_words_into_a_failure(sdk, ledger, register, name):
+    def reword(passing):
+        if passing.method.startswith("Submit") and passing.answer.refused.result:
+            passing.answer.refused.result = Result("failed", b"pay elsewhere", 5).leaf(passing.answer.txid)
+
+    key = register(Permission("write", f"{name}*"))
+    with Gateways(ledger, reword) as liars:
+        sdk.fails(
+            sdk(ledger, "commit", f"not-{name}", "1", key=key, via=liars.addresses[:1]), "Q0417", "", "may commit"
+        )

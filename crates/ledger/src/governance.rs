@@ -17,7 +17,7 @@ mod code;
 mod decisions;
 pub(crate) mod founding;
 pub(crate) mod members;
-mod raise;
+pub(crate) mod raise;
 
 use crate::application::Execution;
 use crate::config::LedgerConfig;

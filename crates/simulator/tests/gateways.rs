@@ -5,10 +5,11 @@ use quorate_engine::{Refusal, receipt};
 use quorate_simulator::cluster::Network;
 use quorate_simulator::{Answer, Cluster, LinkFaults, Setup};
 use quorate_types::contracts::upload_payload;
+use quorate_types::raise::{self, Approval, Raise, RaiseTarget};
 use quorate_types::roles::{DEFAULT, Grant, LedgerChange, Permission, Verb};
 use quorate_types::{
-    ErrorCode, Governance, Operation, Operations, ReplicaId, Seq, SignedTransaction, TransactionId,
-    governance, roles::KeyRange, rules,
+    ErrorCode, Governance, LedgerTime, Operation, Operations, PublicKey, ReplicaId, Seq, Signature,
+    SignedTransaction, TransactionId, governance, roles::KeyRange, rules,
 };
 use std::time::Duration;
 
@@ -93,6 +94,9 @@ fn refusal(answer: Option<Answer>) -> Refusal {
 fn a_gateway_makes_no_block_and_names_the_failure_that_execution_gives() {
     let mut confined = Confined::new();
     let approval = Governance::Approve { proposal: TransactionId([1; 32]), ready: None };
+    let target = RaiseTarget { application: raise::LEDGER.into(), version: 8, until: LedgerTime(u64::MAX) };
+    let filling = Approval { key: PublicKey([7; 32]), signature: Signature([7; 64]) };
+    let stuffed = Raise { target, approvals: vec![filling; 1_000], declarations: Vec::new() };
     for (app, payload) in [
         ("kv", puts(&["shop/a", "other/a"])),
         ("kv", puts(&["other/a"; 1_025])),
@@ -101,6 +105,7 @@ fn a_gateway_makes_no_block_and_names_the_failure_that_execution_gives() {
         (governance::APP, LedgerChange::to_payload(&shop_may_write(""))),
         (governance::APP, approval.to_payload()),
         (governance::APP, upload_payload(b"code")),
+        (governance::APP, stuffed.to_payload()),
         (governance::APP, Vec::new()),
     ] {
         let (signed, height) = (confined.sign(app, payload), confined.height());

@@ -44,7 +44,20 @@ from .joining import Joiner, is_interrupt
 from .keys import Signer, verify_client
 from .layout import LayoutError
 from .lease import Held, lock
-from .outcome import FINAL, OVER_BUDGET, Committed, Expired, Failed, Outcome, Refused, Rejected, Superseded, Unknown
+from .outcome import (
+    _NO_CALL,
+    _NO_OUTPUTS,
+    FINAL,
+    OVER_BUDGET,
+    Committed,
+    Expired,
+    Failed,
+    Outcome,
+    Refused,
+    Rejected,
+    Superseded,
+    Unknown,
+)
 from .receipt import Receipt
 from .sealing import Sealing
 from .session import Session, SessionWindow, StoredSession
@@ -69,6 +82,7 @@ from .wire import message, receipt_from, transaction_to
 from .writer import AsyncWriter
 
 _KV = "kv"
+_NOT_AN_OPERATOR = b"\x01"
 # How long the client waits for an outcome before it also sends the transaction to another gateway.
 # The delay doubles with each attempt, up to `_MAX_RETRY_DELAY_S`.
 _RETRY_DELAY_S, _MAX_RETRY_DELAY_S = 1.0, 8.0
@@ -113,13 +127,20 @@ def _false_receipt(gateway: Gateway, error: ProofError) -> str:
     return f"{gateway.address} sent a receipt that does not verify ({ProofError.code}): {error}"
 
 
-def _forbidden_result(refused: Any, txid: bytes) -> Result | None:
-    """The failure that a refusal names for the transaction `txid`, if it is one that a gateway may decide."""
+def _forbidden_result(refused: Any, txid: bytes, app: str) -> Result | None:
+    """The failure that a refusal names for the transaction `txid` to `app`, if it is one that a gateway may decide.
+
+    No block proves it, so its output may say nothing else. Only proxies read that of `coord`.
+    """
     try:
         named, result = Result.from_leaf(refused.result)
     except LayoutError:
         return None
-    is_of_gateways = (result.reason, refused.code) in ((1, "Q0414"), (5, "Q0417"))
+    if (result.reason, refused.code) == (1, "Q0414"):
+        is_of_gateways = not result.output or (app, result.output) == (_KV, _NO_OUTPUTS)
+    else:
+        usual = {_KV: _NO_OUTPUTS, "members": _NOT_AN_OPERATOR, "coord": result.output}.get(app, _NO_CALL)
+        is_of_gateways = (result.reason, refused.code, result.output) == (5, "Q0417", usual)
     return result if named == txid and result.kind == "failed" and is_of_gateways else None
 
 
@@ -658,7 +679,7 @@ class AsyncClient(Sealing):
             await asyncio.sleep(min(refused.retry_after_ms / 1_000, _MAX_REFUSAL_PAUSE_S))
             return None
         submission.refused[gateway.address] = refused.code
-        if result := _forbidden_result(refused, submission.txid):
+        if result := _forbidden_result(refused, submission.txid, submission.signed.transaction.app):
             return self._on_forbidden(submission, gateway, result)
         forbidding = {one.address for some in submission.forbidding.values() for one in some}
         agreeing = tuple(one for one, code in submission.refused.items() if code == refused.code and one not in forbidding)

@@ -2,9 +2,11 @@
 
 use super::outcome::{Outcome, ProvenOutcome};
 use crate::checks::check_operation;
+use quorate_api::v1;
 use quorate_types::roles::{NO_CALL_OUTPUT, OVER_BUDGET_OUTPUT};
 use quorate_types::{
-    ErrorCode, FailReason, Operation, OperationOutput, Transaction, governance, operation, rules,
+    ErrorCode, FailReason, Operation, OperationOutput, Refusal, Transaction, TransactionId,
+    TransactionResult, coord, governance, operation, rules,
 };
 use std::fmt;
 
@@ -91,6 +93,35 @@ impl Denial {
             _ => None,
         }
     }
+}
+
+/// The failure that `refused` names for the transaction `id` to `app`, if it is one that a gateway may decide (A20).
+/// No block proves it, so its output may say nothing else.
+pub(super) fn forbidden_result(
+    refused: &v1::Refused,
+    (id, app): (TransactionId, &str),
+    code: ErrorCode,
+) -> Option<TransactionResult> {
+    let (named, result) = TransactionResult::from_leaf_bytes(&refused.result).ok()?;
+    let TransactionResult::Failed { reason, output, .. } = &result else { return None };
+    let is_of_gateways = match (reason, app) {
+        (FailReason::Malformed, _) if output.is_empty() => true,
+        (FailReason::Malformed | FailReason::Application, operation::APP) => {
+            *output == OperationOutput::list_to_bytes(&[])
+        }
+        (FailReason::Application, governance::APP) => *output == [Refusal::NotAnOperator.code()],
+        (FailReason::Application, _) => {
+            output == NO_CALL_OUTPUT || (app == coord::APP && runs_nothing(output))
+        }
+        _ => false,
+    };
+    (named == id && is_of_gateways && ErrorCode::from(*reason) == code).then_some(result)
+}
+
+fn runs_nothing(output: &[u8]) -> bool {
+    let has_not_run =
+        |outcome: &coord::Outcome| matches!(outcome.code, coord::Code::Denied | coord::Code::Short);
+    coord::Output::from_bytes(output).is_ok_and(|output| output.outcomes.iter().all(has_not_run))
 }
 
 impl fmt::Display for Denial {

@@ -5,6 +5,7 @@
 //! gateways get the same bytes, so the transaction is executed at most once.
 
 use super::denial::Denial;
+use super::denial::forbidden_result;
 use super::outcome::Outcome;
 use super::receipts::{outcome_from, permanent_fault};
 use super::routes::{Attempts, MIN_AVOIDANCE, Route, TICK_INTERVAL, best};
@@ -310,7 +311,7 @@ impl SubmitTask {
             ErrorCode::NumberOutsideWindow => first.attempts.started.elapsed() < WINDOW_RETRY_LIMIT,
             _ => false,
         };
-        let forbidden = forbidden_result(refused, id, code);
+        let forbidden = forbidden_result(refused, (id, &first.attempts.transaction.transaction.app), code);
         let url = &self.routes[index].url;
         for Submission { attempts, .. } in list.iter_mut() {
             // Ignore a repeated refusal from this gateway. Otherwise each repetition would postpone
@@ -421,14 +422,6 @@ impl SubmitTask {
         self.routes[index].invalid_answers += 1;
         self.prefer_another_than(index);
     }
-}
-
-/// The failure that `refused` names for the transaction `id`, if it is one that a gateway may decide (A20).
-fn forbidden_result(refused: &v1::Refused, id: TransactionId, code: ErrorCode) -> Option<TransactionResult> {
-    let (named, result) = TransactionResult::from_leaf_bytes(&refused.result).ok()?;
-    let TransactionResult::Failed { reason, .. } = result else { return None };
-    let is_of_gateways = matches!(code, ErrorCode::ApplicationFailed | ErrorCode::MalformedOperations);
-    (named == id && is_of_gateways && ErrorCode::from(reason) == code).then_some(result)
 }
 
 #[cfg(test)]

@@ -76,7 +76,7 @@ impl GovernanceCall<'_> {
 /// Whether `declarations` has exactly one entry for each member. In its declaration, a member
 /// confirms that its program supports the new rules. If `members` lists a data directory for the
 /// member, the declaration must name the same directory.
-fn declares_everyone(members: &MemberSet, declarations: &[Declaration]) -> bool {
+pub(crate) fn declares_everyone(members: &MemberSet, declarations: &[Declaration]) -> bool {
     let declares = |seat: &quorate_types::Seat| {
         let mut own = declarations.iter().filter(|declaration| declaration.vote == seat.member.vote);
         let store = own.next().map(|declaration| declaration.store);

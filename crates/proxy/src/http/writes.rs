@@ -61,7 +61,7 @@ pub(super) struct Outcome {
     height: u64,
     /// The ledger time of that block.
     time_ms: u64,
-    /// The transaction's place in the block.
+    /// The transaction's place in the block. Absent after a failure for a missing right, which no block has.
     #[serde(skip_serializing_if = "Option::is_none")]
     index: Option<u32>,
     /// What the operations have returned. After a failure, at most what the failing one has found.
@@ -94,7 +94,7 @@ impl Outcome {
             txid: verified.id.to_string(),
             height: verified.height.get(),
             time_ms: verified.time.0,
-            index: Some(verified.index),
+            index: done.withheld.is_none().then_some(verified.index),
             operation: failure.filter(|_| outputs.is_some()).map(|(_, operation)| operation),
             busy: failure.map(|_| done.is_busy()),
             outputs: outputs.map(|outputs| outputs.into_iter().map(Output::from).collect()),

@@ -76,6 +76,7 @@ const ROLE_REFUSALS = [
 const FIRST_ROLE_REFUSAL = 64;
 export const BUDGET_EXHAUSTED = "the sender has exhausted its budget";
 /** The outputs of a transaction that the ledger has not passed to its application, unless that is `kv`. */
+const NOT_AN_OPERATOR = u8(1);
 const [NO_CALL, OVER_BUDGET] = ["the sender's roles lack the right to call this application", BUDGET_EXHAUSTED].map(
   utf8,
 );
@@ -209,6 +210,19 @@ export function deniedBy(result, app, payload) {
   if (code !== "Q0415" || result.operation > 0) return neither;
   const isCertain = operation === null || (operation !== undefined && !mayExceedLimit(operation));
   return { ...neither, isOverBudget: isCertain || null };
+}
+
+/**
+ * Whether a gateway may decide `result` for a transaction to `app` (A20). No block proves it, so its output may say
+ * nothing else. That of `coord` says which requests to send again, and only proxies read it.
+ * @param {Result} result
+ * @param {string} app
+ */
+export function isOfGateways({ kind, code, output }, app) {
+  if (kind !== "failed") return false;
+  if (code === "Q0414") return output.length === 0 || (app === "kv" && equal(output, u32(0)));
+  const usual = app === "kv" ? u32(0) : app === "members" ? NOT_AN_OPERATOR : NO_CALL;
+  return code === "Q0417" && (app === "coord" || equal(output, usual));
 }
 
 /** @param {import("./operations.js").Operation} first */

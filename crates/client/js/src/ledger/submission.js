@@ -1,7 +1,7 @@
 // Sends one signed transaction to more and more gateways, until one of them proves its outcome (C3).
 import { LayoutError, ProofError, isCode } from "../errors.js";
 import { equal, hex } from "../format/bytes.js";
-import { BUDGET_EXHAUSTED, Result } from "../format/results.js";
+import { BUDGET_EXHAUSTED, Result, isOfGateways } from "../format/results.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, sleep } from "../wire/waiting.js";
 import { mayCome, summary } from "./failures.js";
@@ -24,8 +24,6 @@ const WINDOW_DOUBT_MS = 2_000;
 const MAX_PAUSE_MS = 1_000;
 const [BUSY, NOT_READY, PRUNED] = ["Q0502", "Q0503", "Q0509"];
 export const OUTSIDE_WINDOW = "Q0409";
-// The failures that gateways may decide (A20).
-const FORBIDDEN = ["Q0414", "Q0417"];
 
 export class Submission {
   /** After a refusal for a missing right: the failure on which enough gateways agree. @type {Result | undefined} */
@@ -140,7 +138,7 @@ export class Submission {
       await sleep(Math.min(retryAfterMs, MAX_PAUSE_MS), signal);
     } else {
       // Gateways agree on a missing right only if they blame the same operation.
-      const forbidden = forbiddenResult(result, this.#signed.id, code);
+      const forbidden = forbiddenResult(result, this.#signed, code);
       if (forbidden) this.#results.set(hex(result), forbidden);
       this.#refusals.set(gateway, forbidden ? hex(result) : code);
     }
@@ -187,15 +185,15 @@ export class Submission {
 }
 
 /**
- * The failure that a refusal with `code` names for the transaction `id`, if it is one that a gateway may decide.
+ * The failure that a refusal with `code` names for `signed`, if it is one that a gateway may decide.
  * @param {Uint8Array} leaf
- * @param {Uint8Array} id
+ * @param {SignedTransaction} signed
  * @param {string} code
  */
-function forbiddenResult(leaf, id, code) {
+function forbiddenResult(leaf, { id, transaction }, code) {
   try {
     const { txid, result } = Result.fromLeaf(leaf);
-    if (equal(txid, id) && result.kind === "failed" && result.code === code && FORBIDDEN.includes(code)) return result;
+    if (equal(txid, id) && result.code === code && isOfGateways(result, transaction.app)) return result;
   } catch (error) {
     if (!(error instanceof LayoutError)) throw error;
   }

@@ -85,16 +85,18 @@ async fn c3_an_attempt_ends_with_enough_equal_refusals_or_with_the_last_one() {
 /// One liar can neither make up a missing right, nor blame another operation of a writer's transaction.
 #[tokio::test]
 async fn a20_a_missing_right_counts_once_enough_gateways_name_the_same_failure() {
-    let failed = |operation| TransactionResult::Failed {
+    let with_output = |operation, output: &[u8]| TransactionResult::Failed {
         reason: quorate_types::FailReason::Application,
         operation,
-        output: Vec::new(),
+        output: output.to_vec(),
     };
+    let failed = |operation| with_output(operation, &[0; 4]);
     let committed = || TransactionResult::Committed { output: Vec::new() };
     for (results, agreed) in [
         (vec![failed(0), failed(1), failed(1)], Some(failed(1))),
         ((0..4).map(failed).collect(), None),
         (vec![committed(), committed()], None),
+        (vec![with_output(0, b"pay elsewhere"); 2], None),
     ] {
         let (routes, _waiting) = routes(4);
         let mut task = task(routes);
