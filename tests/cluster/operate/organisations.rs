@@ -273,7 +273,7 @@ fn organisations_found_and_change_a_ledger_without_sharing_a_key() {
             .all(|part| read.contains(part)),
         "{read}"
     );
-    for _role_client_and_operator in 0..3 {
+    for _proposal in 0..4 {
         decide.on((alice, &page.run(alice)), [dave, bob]);
     }
     all_see(all.into_iter(), page.next(DESKS_AND_EVES), 5);

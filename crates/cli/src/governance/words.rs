@@ -119,7 +119,9 @@ pub(crate) fn one_of(
     let text = match one {
         Step::Access(one) => change(one, names),
         Step::AddApplication(name) => format!("the ledger gains the application {}", word(name)),
-        Step::UpgradeApplication(name) => format!("the application {} is upgraded for good", word(name)),
+        Step::UpgradeApplication(name) => {
+            format!("the application {} gets its newest limits, for good", word(name))
+        }
         Step::Contract(change) => super::contracts::words(change),
         Step::Allow(role, right) => format!("role {} may {}", word(role), right.text()),
         Step::Revoke(role, right) => format!("role {} loses its grant to {}", word(role), right.text()),

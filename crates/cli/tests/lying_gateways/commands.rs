@@ -341,7 +341,7 @@ fn roles(net: &Net<'_>) {
     let refused = String::from_utf8(net.through(&net.with_liar(), &line).stderr).unwrap();
     assert!(refused.contains("already has the application kv"), "{refused}");
     net.tested.borrow_mut().push(line);
-    assert!(net.agree("app add coord").ends_with("the application coord is upgraded for good"));
+    assert!(net.agree("app add coord").ends_with("the application coord gets its newest limits, for good"));
     assert_eq!(net.json(&format!("app upgrade coord {FIRST}"))["change"], "coord is upgraded already");
 }
 

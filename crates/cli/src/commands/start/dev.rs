@@ -16,7 +16,8 @@ use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_proxy::Address;
 use quorate_testnet::supervisor::{Ended, Supervisor};
 use quorate_testnet::{DEV_MARKER, Plan, Testnet, control, create};
-use quorate_types::{ErrorCode, Genesis, NamedKey, PublicKey, RegistryMode};
+use quorate_types::roles::{KeyRange, LedgerChange, Permission, Verb};
+use quorate_types::{ErrorCode, Genesis, NamedKey, PublicKey, RegistryMode, coord};
 use std::net::IpAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -144,7 +145,12 @@ fn shared_with(genesis: Genesis, bob: PublicKey) -> Genesis {
     let organisations = Organisations::from(keys.map(|(name, key)| (name.to_owned(), [key].into())));
     let genesis = Genesis { clients: clients.into(), ..genesis };
     let roles = founding::roles(&genesis, &organisations).expect("alice and bob are good names");
-    genesis.with_changes(&[founding::coord(), roles].concat())
+    let in_coord = organisations.keys().flat_map(|name| {
+        let range = Some(founding::range_of(name));
+        let grants = Permission { app: Some(coord::APP.to_owned()), verb: Verb::Write, range }.grants();
+        grants.into_iter().flatten().map(|grant| LedgerChange::AddGrant { role: name.clone(), grant })
+    });
+    genesis.with_changes(&[founding::coord(), roles, in_coord.collect()].concat())
 }
 
 /// A context for the network in `dir`, whichever ledger the user's options name.
@@ -170,15 +176,11 @@ async fn start_console(context: &Context, dir: &Path, port: u16, threads: &Runti
         .expect("the console must not panic")
 }
 
-async fn start_proxy(
-    context: &Context,
-    dir: &Path,
-    protocols: Protocols,
-    threads: &Runtime,
-) -> Result<Running> {
-    let context = own_context(context, dir, KeyUse::Signs);
+async fn start_proxy(context: &Context, dir: &Path, options: &Dev, threads: &Runtime) -> Result<Running> {
+    let (context, protocols) = (own_context(context, dir, KeyUse::Signs), options.protocols.clone());
+    let scope = if options.private { founding::range_of("alice") } else { KeyRange::ALL };
     threads
-        .spawn(async move { Running::start(&context, &protocols, Settings::default()).await })
+        .spawn(async move { Running::start(&context, &protocols, Settings::with_scope(scope)).await })
         .await
         .expect("the proxy must not panic")
 }
@@ -210,7 +212,7 @@ async fn session(
 ) -> Result<u8> {
     let client = ready_and_raised(context.output, dir, READY_LIMIT, true).await?;
     let proxy = match threads.filter(|_| !options.protocols.is_empty()) {
-        Some(threads) => Some(start_proxy(context, dir, options.protocols.clone(), threads).await?),
+        Some(threads) => Some(start_proxy(context, dir, options, threads).await?),
         None => None,
     };
     let console = match threads.filter(|_| options.has_console()) {

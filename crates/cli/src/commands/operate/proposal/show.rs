@@ -201,6 +201,9 @@ impl Shown {
         };
         let mut approvers: Vec<String> = proposal.approvals.iter().map(approver).collect();
         approvers.sort();
+        if matches!(self.ended, Some(Ended { fate: Fate::Unclear { .. }, .. })) {
+            approvers.push("and perhaps others, whom only the blocks name".to_owned());
+        }
         field("proposed by", vec![voters.named(&proposal.proposer)]);
         field("approved by", approvers);
         if self.ended.is_none() {
