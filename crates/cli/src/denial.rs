@@ -2,14 +2,21 @@
 
 use crate::escape::shell_word;
 use crate::failure::Failure;
-use crate::outcome::place_of;
-use quorate_client::{Denial, Outcome};
+use quorate_client::{Denial, Outcome, ProvenOutcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::operation;
 use quorate_types::roles::{KeyRange, Need, Permission, Verb};
 
 /// A longer name does not fit into the bound of a range, so a prefix must cover it.
 const LONGEST_NAME: usize = 255;
+
+/// Where the outcome `done` was decided.
+pub(crate) fn place_of(done: &ProvenOutcome) -> String {
+    match done.withheld {
+        Some(_) => "by the gateways, so no block stores it".to_owned(),
+        None => format!("in block {} index {}", done.verified.height, done.verified.index),
+    }
+}
 
 /// Returns the failure for `outcome`, if the sender's roles or budget have caused it.
 pub(crate) fn of(outcome: &Outcome) -> Option<Failure> {

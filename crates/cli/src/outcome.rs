@@ -234,19 +234,11 @@ pub(crate) fn committed(outcome: Outcome) -> Result<ProvenOutcome> {
     }
 }
 
-/// Where the outcome `done` was decided.
-pub(crate) fn place_of(done: &ProvenOutcome) -> String {
-    match done.withheld {
-        Some(_) => "by the gateways, so no block stores it".to_owned(),
-        None => format!("in block {} index {}", done.verified.height, done.verified.index),
-    }
-}
-
 fn failed(done: &ProvenOutcome, code: ErrorCode) -> Failure {
     let operations = done.transaction().operations().unwrap_or_default();
     let number = done.failure().map_or(0, |(_, operation)| operation as usize);
     let operation = operations.0.get(number);
-    let place = place_of(done);
+    let place = denial::place_of(done);
     let found = match done.outputs().into_iter().next() {
         Some(OperationOutput::Value(Some(found))) => format!("the ledger has {}", quoted(&found.value)),
         Some(OperationOutput::Value(None)) => "the key is not set".to_owned(),

@@ -1,7 +1,7 @@
 //! The part of the genesis that execution needs.
 
 use crate::error::LedgerError;
-use crate::reopen::has_opening;
+use crate::opening_mark::has_opening;
 use quorate_crypto::{genesis_ledger_id, members_hash, merkle_root, null_batch_digest};
 use quorate_types::{Digest, Epoch, Genesis, Header, LedgerId, LedgerTime, Parameters, RegistryMode, Seq};
 

@@ -45,6 +45,7 @@ mod governance;
 mod leaves;
 pub mod machine;
 pub mod namespace;
+mod opening_mark;
 pub mod panics;
 mod program;
 mod registry;

@@ -24,7 +24,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-pub use successor::{Successor, genesis_after, has_opening, knows_key, listed_clients};
+pub use crate::opening_mark::{has_opening, listed_clients};
+pub use successor::{Successor, genesis_after, knows_key};
 
 /// How many heights an opening skips at least, so that its fencing tokens exceed all lost ones (O5).
 pub const GAP: u64 = 1_000_000_000;
