@@ -34,6 +34,9 @@ def writes(ledger, other):
         other.put("large", bytes(200_000)).committed()
     oldest = "node[012]/data/blocks/0000000000000001.blk"
     until(lambda: other.put("small", "").committed() and not any(ledger.folder.glob(oldest)))
+    # Rust reads a history in runs of 16 blocks, and the first run must find them all.
+    for _ in range(16):
+        other.put("small", "").committed()
     last = other.execute([Put("doc", "last"), Append("log", "last")]).committed()
     settle(other, last.height)
     return first, last

@@ -60,7 +60,7 @@ def join(consortium):
     mail(eve.server, "eve-request.toml", alice.desk)
     consortium.decide(take("member add").check(alice), alice, bob, carol)
     assert_shows(consortium.show.shown, consortium.show.outputs["carol"])
-    for command in ["role allow", "client add", "operator add"]:
+    for command in ["role allow", "client add", "operator add", "role give"]:
         consortium.decide(take(command).check(alice), alice, bob, carol)
     until("eve sees all vote", lambda: consortium.status.run(eve))
     take("quorate status").check(*members, eve)

@@ -215,3 +215,30 @@ pub(crate) fn all_names(tree: &Tree, genesis: &Genesis) -> io::Result<BTreeMap<P
     }
     keys.into_iter().map(|key| Ok((key, name(tree, genesis, key)?))).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_types::{FailReason, LedgerId, Number, SessionId};
+
+    /// Honest gateways refuse such a transaction, but a faulty one can get it into a block.
+    #[test]
+    fn an_application_whose_name_is_no_text_is_stored_as_bytes() {
+        let sent = Transaction {
+            ledger: LedgerId([0; 32]),
+            sender: PublicKey([0; 32]),
+            session: SessionId::new(0),
+            number: Number::ZERO,
+            valid_until: LedgerTime(0),
+            app: "a\0b".to_owned(),
+            payload: b"\0".to_vec(),
+        };
+        let id = quorate_crypto::transaction_id(&sent);
+        let signed = SignedTransaction { transaction: sent, signature: Signature([0; 64]) };
+        let result =
+            TransactionResult::Failed { reason: FailReason::Malformed, operation: 0, output: Vec::new() };
+        let row = transaction(1, (1, 0), &(id, signed, result), Layout::default());
+        assert_eq!(row[10..12], [Cell::Null, Cell::Bytes(b"a\0b".to_vec())]);
+        assert!(!row.iter().any(|cell| matches!(cell, Cell::Text(text) if text.contains('\0'))), "{row:?}");
+    }
+}

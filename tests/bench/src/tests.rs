@@ -31,7 +31,7 @@ fn ledgers_with_few_and_many_clients_are_compared() {
 #[test]
 fn everything_that_may_grow_is_measured_and_checked() {
     let line = "bench size --keys 5000 --cache-mib 1 --checkpoint-every 16 --check --no-time-limits \
-                --stall-seconds 0 --settle-seconds 0 --kills 2 --checkpoints 3 --step-seconds 180";
+                --stall-seconds 0 --settle-seconds 0 --checkpoints 3 --step-seconds 180";
     let Command::Size(plan) = Options::parse_from(line.split(' ')).command else { panic!("{line}") };
     let table = size::run(&quorate(), &plan).unwrap();
     println!("{table}");

@@ -66,7 +66,7 @@ fn names_stay_unique_and_a_list_can_be_imported_again() {
 
     // Ann stays Ann after she has lost her first key.
     let [ann, spare, third, eve] = ["ann", "spare", "third", "eve"].map(key);
-    run(&["operator", "add", "ann", &ann]);
+    run(&["operator", "add", "ann", &ann, "--approvals", "1"]);
     assert!(refused(&["operator", "add", "Ann", &spare], 4).contains("--spare-of"));
     run(&["operator", "add", "spare", &spare, "--spare-of", "ann"]);
     run(&["operator", "remove", "ann"]);

@@ -88,7 +88,7 @@ fn an_organisation_joins(net: &Net<'_>, nodes: &mut Nodes) -> String {
     agree(net, &["client", "add", "--file", "clients.csv"]);
     write(net, "shop.pem");
     write(net, "till.pem");
-    agree(net, &["operator", "add", "acme", &operator]);
+    agree(net, &["operator", "add", "acme", &operator, "--approvals", "2"]);
 
     let address = prepare(net, "acme", &net.place.host(5));
     nodes.0.push(start(net, "acme"));

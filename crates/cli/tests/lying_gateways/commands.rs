@@ -128,10 +128,8 @@ impl<'p> Net<'p> {
         let proposed = self.json(&format!("{line} {FIRST}"));
         assert_eq!((&proposed["approvals"], &proposed["approvals_needed"]), (&json!(1), &json!(2)), "{line}");
         let approved = self.json(&format!("operator approve {} {SECOND}", text(&proposed["proposal"])));
-        assert!(
-            approved["change"] == proposed["change"] && approved["effective_from"].is_number(),
-            "{approved}"
-        );
+        let change = text(&proposed["change"]).split(", but the role default").next().unwrap();
+        assert!(approved["change"] == change && approved["effective_from"].is_number(), "{approved}");
         text(&approved["change"]).to_owned()
     }
 

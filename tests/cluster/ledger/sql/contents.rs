@@ -6,8 +6,7 @@ use crate::ledger::contracts::{connect, deploy_counter};
 use crate::ledger::proxy::{Proxy, base64};
 use crate::operate::proposals::{has, json as operator};
 use base64::Engine;
-use quorate_client::{Client, Ed25519Signer, Operation, Operations, SignedTransaction};
-use quorate_crypto::Signer;
+use quorate_client::{Client, Operation, Operations};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
@@ -232,8 +231,6 @@ async fn no_bytes_of_a_client_stop_a_follower() {
     let long = [nested(101), nested(30_000), format!("[{}1]", "1e99999,".repeat(200)), "é".repeat(512)];
     let texts = parsed.iter().chain(&long).map(String::as_bytes).chain(refused.map(str::as_bytes));
     let values: Vec<&[u8]> = texts.chain([&b"\xff\xfe"[..], b""]).collect();
-    let (key, mut apps) =
-        (Ed25519Signer::read_file(&net.dir().join("keys/client.pem"), None).unwrap(), Vec::new());
     let name_of = |value: &[u8], most: usize| {
         if value.is_empty() { b"empty".to_vec() } else { value[..value.len().min(most)].to_vec() }
     };
@@ -246,13 +243,6 @@ async fn no_bytes_of_a_client_stop_a_follower() {
         let _ =
             client.contract("count").call([b"o", &value[..value.len().min(1_800)]].concat()).await.unwrap();
         let _ = client.contract("count").call(value).await.unwrap();
-        // The client would refuse these names.
-        let mut transaction = client.sign_payload("none", value.to_vec()).unwrap().transaction;
-        transaction.app = String::from_utf8_lossy(&name_of(value, 30)).into_owned();
-        apps.push(transaction.app.clone().into_bytes());
-        let signature = key.sign(&transaction.signed_bytes());
-        let outcome = client.submit(SignedTransaction { transaction, signature }).await.unwrap();
-        assert!(outcome.done().is_some(), "{outcome:?}");
     }
     for db in Db::both(&net, &postgres, "bytes") {
         let keys = db.rows("select * from history where app = 'kv' order by seq");
@@ -270,8 +260,6 @@ async fn no_bytes_of_a_client_stop_a_follower() {
                 );
             }
         }
-        let others = db.rows("select * from transactions where app is null or app not in ('kv', 'count', 'members') order by seq");
-        assert_eq!(others.iter().map(|row| column(row, "app")).collect::<Vec<_>>(), apps);
         for json in [
             "json->>'a' from state",
             "json->>'a' from appends",

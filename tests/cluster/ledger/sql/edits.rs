@@ -45,6 +45,8 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
             let value = match kind {
                 // Nothing proves it.
                 _ if name == "confirmed_ms" => continue,
+                // Block 1 is empty, so a copy that claims to begin there is still true.
+                _ if name == "base" => "2".to_owned(),
                 "text" => "'{\"n\":3}'".to_owned(),
                 "blob" => {
                     format!("coalesce(cast(substr({name}, 1, length({name}) - 1) || x'77' as blob), x'77')")
