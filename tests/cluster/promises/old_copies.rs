@@ -48,6 +48,7 @@ fn a_stored_copy_of_layout_2_passes_its_check_and_goes_on() {
         json!([{ "request_text": r#"{"expire":{"short":1000},"expire_hex":{"ff00":2000}}"# }])
     );
     net.succeed(&["testnet", "up", "--detach", "--only", "0"]);
+    until("the node votes", || net.status().0);
     net.json(&["kv", "put", "later", "1"]);
     let state = "select key, value from state where key in ('kept', 'gone', 'later') order by key";
     assert_eq!(
