@@ -22,11 +22,6 @@ pub(crate) fn client_name(organisation: &str) -> String {
     format!("{organisation}-app")
 }
 
-/// The names that the clients of `organisation` may write.
-pub(crate) fn range_of(organisation: &str) -> KeyRange {
-    KeyRange::prefix(format!("{organisation}/").as_bytes())
-}
-
 /// Adds `coord` in its newest version.
 pub(crate) fn coord() -> Vec<LedgerChange> {
     crate::governance::roles::addition_of(coord::APP)
@@ -56,12 +51,15 @@ pub(crate) fn roles(genesis: &Genesis, organisations: &Organisations) -> Result<
 /// What the `clients` of the organisation `name` may do. They read everything, as watches and copies need,
 /// and as their organisation's node does anyway.
 fn grants(app: &str, name: &str, clients: &BTreeSet<PublicKey>) -> Vec<Grant> {
-    let permission = |verb, range| Permission { app: Some(app.to_owned()), verb, range };
+    let permission = |verb, prefix: Option<String>| Permission {
+        app: Some(app.to_owned()),
+        verb,
+        range: prefix.map(|prefix| KeyRange::prefix(prefix.as_bytes())),
+    };
     let permissions: Vec<Permission> = if app == operation::APP {
-        let own = [Verb::Write, Verb::Append, Verb::Lock].map(|verb| (verb, range_of(name)));
-        let readers =
-            clients.iter().map(|key| (Verb::Write, KeyRange::prefix(Publication::prefix_of(key).as_bytes())));
-        own.into_iter().chain(readers).map(|(verb, range)| permission(verb, Some(range))).collect()
+        let own = [Verb::Write, Verb::Append, Verb::Lock].map(|verb| (verb, format!("{name}/")));
+        let readers = clients.iter().map(|key| (Verb::Write, Publication::prefix_of(key)));
+        own.into_iter().chain(readers).map(|(verb, prefix)| permission(verb, Some(prefix))).collect()
     } else {
         // Only the application knows which of its keys a call writes.
         vec![permission(Verb::Call, None)]

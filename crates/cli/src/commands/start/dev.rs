@@ -16,7 +16,7 @@ use quorate_crypto::{Ed25519Signer, Signer, public_key_to_text};
 use quorate_proxy::Address;
 use quorate_testnet::supervisor::{Ended, Supervisor};
 use quorate_testnet::{DEV_MARKER, Plan, Testnet, control, create};
-use quorate_types::roles::{KeyRange, LedgerChange, Permission, Verb};
+use quorate_types::roles::{Grant, LedgerChange};
 use quorate_types::{ErrorCode, Genesis, NamedKey, PublicKey, RegistryMode, coord};
 use std::net::IpAddr;
 use std::os::unix::fs::DirBuilderExt;
@@ -145,12 +145,10 @@ fn shared_with(genesis: Genesis, bob: PublicKey) -> Genesis {
     let organisations = Organisations::from(keys.map(|(name, key)| (name.to_owned(), [key].into())));
     let genesis = Genesis { clients: clients.into(), ..genesis };
     let roles = founding::roles(&genesis, &organisations).expect("alice and bob are good names");
-    let in_coord = organisations.keys().flat_map(|name| {
-        let range = Some(founding::range_of(name));
-        let grants = Permission { app: Some(coord::APP.to_owned()), verb: Verb::Write, range }.grants();
-        grants.into_iter().flatten().map(|grant| LedgerChange::AddGrant { role: name.clone(), grant })
-    });
-    genesis.with_changes(&[founding::coord(), roles, in_coord.collect()].concat())
+    // The proxy signs with alice's key, and each of its protocols has its own range.
+    let grant = Grant { app: Some(coord::APP.to_owned()), ..Grant::EVERYTHING };
+    let for_proxy = vec![LedgerChange::AddGrant { role: "alice".to_owned(), grant }];
+    genesis.with_changes(&[founding::coord(), roles, for_proxy].concat())
 }
 
 /// A context for the network in `dir`, whichever ledger the user's options name.
@@ -176,11 +174,15 @@ async fn start_console(context: &Context, dir: &Path, port: u16, threads: &Runti
         .expect("the console must not panic")
 }
 
-async fn start_proxy(context: &Context, dir: &Path, options: &Dev, threads: &Runtime) -> Result<Running> {
-    let (context, protocols) = (own_context(context, dir, KeyUse::Signs), options.protocols.clone());
-    let scope = if options.private { founding::range_of("alice") } else { KeyRange::ALL };
+async fn start_proxy(
+    context: &Context,
+    dir: &Path,
+    protocols: Protocols,
+    threads: &Runtime,
+) -> Result<Running> {
+    let context = own_context(context, dir, KeyUse::Signs);
     threads
-        .spawn(async move { Running::start(&context, &protocols, Settings::with_scope(scope)).await })
+        .spawn(async move { Running::start(&context, &protocols, Settings::default()).await })
         .await
         .expect("the proxy must not panic")
 }
@@ -212,7 +214,7 @@ async fn session(
 ) -> Result<u8> {
     let client = ready_and_raised(context.output, dir, READY_LIMIT, true).await?;
     let proxy = match threads.filter(|_| !options.protocols.is_empty()) {
-        Some(threads) => Some(start_proxy(context, dir, options, threads).await?),
+        Some(threads) => Some(start_proxy(context, dir, options.protocols.clone(), threads).await?),
         None => None,
     };
     let console = match threads.filter(|_| options.has_console()) {

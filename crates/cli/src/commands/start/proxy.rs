@@ -121,12 +121,6 @@ pub(super) struct Settings {
     reader_keys: Vec<ReaderKey>,
 }
 
-impl Settings {
-    pub(super) fn with_scope(scope: KeyRange) -> Self {
-        Self { options: Options { scope, ..Options::default() }, ..Self::default() }
-    }
-}
-
 /// A proxy that serves on the runtime that started it.
 pub(super) struct Running {
     store: Option<Store>,
