@@ -205,10 +205,11 @@ def test_only_the_gap_of_a_stalled_member_is_left_alone():
     assert not is_healthy(site.why()) and not site.ledger.repairing
 
 
-def test_a_stalled_member_must_show_its_gap():
-    operator = operator_of(seats(), says())
+@pytest.mark.parametrize(("lacks", "ends"), [(8, lambda: breaks(Check.GAPS)), (0, lambda: pytest.raises(Refused))])
+def test_a_stalled_member_must_show_its_gap_if_it_has_one(lacks, ends):
+    operator = operator_of(seats(), says(), verified(lacks, 20))
     operator.member(0).stalled = True
-    with breaks(Check.GAPS):
+    with ends():
         operator.await_gap(operator.member(0))
 
 
