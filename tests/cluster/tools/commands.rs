@@ -85,10 +85,8 @@ fn every_command_runs_against_a_live_testnet() {
     let put = net.json(&["kv", "put", "a", "1", "--receipt", "receipt.json"]);
     let txid = put["txid"].as_str().unwrap();
     run.insert("kv put".to_owned());
-    // `lease end` works only on an existing lease. So run it inside `quorate lock`, which acquires
-    // a lease named `job`.
-    net.succeed(&["lock", "job", "--", env!("CARGO_BIN_EXE_quorate"), "lease", "end", "job"]);
-    run.insert("lease end".to_owned());
+    let acquire = json!({ "acquire": { "name": "job", "holder": "3".repeat(32), "lasts-ms": 600_000 } });
+    std::fs::write(net.dir().join("lease.json"), json!({ "operations": [acquire] }).to_string()).unwrap();
     for line in [
         "reader new --out reader.pem",
         "reader publish reader.pem",
@@ -110,6 +108,8 @@ fn every_command_runs_against_a_live_testnet() {
     for (command, arguments) in [
         ("dev", "--port 0 -- true"),
         ("tx submit", "--file operations.json"),
+        ("tx submit", "--file lease.json"),
+        ("lease end", "job"),
         ("tx status", txid),
         ("tx show", txid),
         ("tx cancel", "77 0"),

@@ -65,7 +65,8 @@ impl Chaos<'_> {
     pub(super) async fn disturb(&self, schedule: &Schedule) -> Result<Vec<Event>> {
         let mut random = fastrand::Rng::with_seed(schedule.seed);
         let mut events = Vec::new();
-        while schedule.begin.elapsed() < schedule.time {
+        // On a busy machine, the start of the clients can take all the time of a short run.
+        while events.is_empty() || schedule.begin.elapsed() < schedule.time {
             let first = events.is_empty();
             let (mut disturbances, lasts) = self.draw(&mut random, schedule.faults, first);
             if first {
