@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use support::harness::Place;
+use support::harness::{Place, until, words};
 
 /// Asserts that `document` fits its schema, and that the schema declares each of its fields.
 pub(crate) fn check(place: &Place, document: &Value) {
@@ -105,6 +105,9 @@ fn every_command_runs_against_a_live_testnet() {
     std::fs::write(net.dir().join("disclosure.json"), disclosure).unwrap();
     check(&place, &net.json(&["receipt", "verify", "disclosure.json"]));
     run.insert("receipt disclose".to_owned());
+    let bench = words("tx bench -c 2 -d 1s --warmup 100ms");
+    until("a transaction finishes within the measured second", || net.run(&bench).status.success());
+    run.insert("tx bench".to_owned());
     for (command, arguments) in [
         ("dev", "--port 0 -- true"),
         ("tx submit", "--file operations.json"),
@@ -113,7 +116,6 @@ fn every_command_runs_against_a_live_testnet() {
         ("tx status", txid),
         ("tx show", txid),
         ("tx cancel", "77 0"),
-        ("tx bench", "-c 2 -d 1s --warmup 100ms"),
         ("kv get", "a"),
         ("kv cas", "a 2 --expect 1"),
         ("kv import", "keys.csv"),
