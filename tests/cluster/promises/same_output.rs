@@ -37,13 +37,17 @@ fn steady(text: &str) -> String {
     text.split('\n').map(line).collect()
 }
 
-/// What the command `line` has printed, without the rules and roles of a genesis, which 0.4.0 does not show.
-// Until 0.6: the last release has no genesis of format 3.
+/// What the command `line` has printed, without what 0.4.0 does not show: the rules and roles of a genesis, and
+/// the warning about a backup that begins late.
+// Until 0.6: the last release has neither.
 fn known(line: &str, text: &str) -> String {
     let starts = ["rules    ", "roles    ", "  \"rules\": ", "  \"changes\": "];
-    let is_new =
-        |shown: &&str| line.contains("genesis ") && starts.iter().any(|start| shown.starts_with(start));
-    text.split_inclusive('\n').filter(|shown| !is_new(shown)).collect()
+    let is_new = |shown: &&str| {
+        (line.contains("genesis ") && starts.iter().any(|start| shown.starts_with(start)))
+            || shown.contains("the backup lacks the blocks below")
+    };
+    let kept: String = text.split_inclusive('\n').filter(|shown| !is_new(shown)).collect();
+    kept.replace("\"warnings\": [\n  ]", "\"warnings\": []")
 }
 
 struct Both<'p> {
