@@ -26,16 +26,18 @@ def found(site: Site, clients: Clients, guests: int) -> Operator:
     (program.folder / "ledger0").mkdir()
     ledger = Ledger("ledger0", [site.new_node("ledger0") for _ in range(shape.members)])
     site.ledgers.append(ledger)
+    # Until 0.6: the previous release lacks `--plain` and `--registry`, and must be able to lead a life too.
     program.run(
-        *["genesis", "new", "--name", "life", "--out", ledger.genesis, "--allow-crash-only", "--plain"],
+        *["genesis", "new", "--name", "life", "--out", ledger.genesis, "--allow-crash-only", "--private"],
         *["--standby"] * shape.standby,
-        *["--registry=closed"] * (not shape.private),
         *(f"--member={node.dir}/member.toml@{node.address}" for node in ledger.members),
         *(f"--client={name}={key}" for name, key in (new_keys("client", ["client"]) | visitors).items()),
         *(f"--operator={name}={key}" for name, key in operators.items()),
     ).accepted()
     genesis = program.folder / ledger.genesis
-    text = genesis.read_text(encoding="utf-8")
+    text = genesis.read_text(encoding="utf-8").replace("https://", "http://")
+    if not shape.private:
+        text = text.replace('"private"', '"closed"')
     for name, value in PARAMETERS.items():
         text = re.sub(rf"(?m)^{name} = .*", f"{name} = {value}", text)
     if shape.raised:
