@@ -36,7 +36,8 @@ def test_the_life_of_a_consortium(consortium):
 def begins_safe(consortium):
     bob = consortium.members[1]
     assert json.loads(bob.desk("quorate -q -o json proposal list | cat"))["proposals"] == []
-    assert "warning" not in bob.desk("quorate status"), "no member knows newer rules"
+    warnings = re.findall("warning: .*", bob.desk("quorate status"))
+    assert all("unlimited budget" in warning for warning in warnings), "only budgets are left to the operators"
     with pytest.raises(Failed, match="Q0304"):
         bob.desk("env -u QUORATE_KEY quorate kv list")
     with pytest.raises(Failed, match="Q0417"):
