@@ -1,10 +1,11 @@
 //! Reads text files that people edit and exchange. Accepts the various formats that editors, shells
 //! and mail programs produce.
 //!
-//! The text may be UTF-8 or UTF-16, with or without a byte-order mark, and may have Windows line
-//! endings. Other encodings are rejected, since guessing the wrong one would silently change
-//! letters in names.
+//! The text is UTF-8, or UTF-16 with a byte-order mark, and may have Windows line endings. Other
+//! encodings are rejected, since guessing the wrong one would silently change letters in names.
 
+use encoding_rs::{Encoding, UTF_8};
+use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Read};
 use std::path::Path;
@@ -23,7 +24,7 @@ pub enum TextFileError {
         /// The size limit, in bytes.
         most: u64,
     },
-    /// The file contains binary data, such as an image.
+    /// The file has a zero byte, as an image has, or UTF-16 without a byte-order mark.
     Binary,
     /// The text is neither UTF-8 nor UTF-16.
     Encoding {
@@ -32,7 +33,7 @@ pub enum TextFileError {
         /// The first byte that is not UTF-8.
         byte: u8,
     },
-    /// The first bytes indicate UTF-16, but the file is not valid UTF-16.
+    /// The byte-order mark announces UTF-16, but the file is not valid UTF-16.
     BrokenUtf16,
 }
 
@@ -41,9 +42,14 @@ impl fmt::Display for TextFileError {
         match self {
             Self::Io(error) => error.fmt(f),
             Self::TooLarge { most } => {
-                write!(f, "it has more than {} MiB, so it is not the expected file", most / (1024 * 1024))
+                let units = [("MiB", 1 << 20), ("KiB", 1 << 10)];
+                let whole = units.into_iter().find(|(_, size)| most.is_multiple_of(*size));
+                let (unit, size) = whole.unwrap_or(("bytes", 1));
+                write!(f, "it has more than {} {unit}, so it is not the expected file", most / size)
             }
-            Self::Binary => f.write_str("it is not a text file"),
+            Self::Binary => {
+                f.write_str("it is not a text file in UTF-8, or in UTF-16 with a byte-order mark")
+            }
             Self::Encoding { line, byte } => {
                 write!(
                     f,
@@ -101,37 +107,33 @@ fn read_into(mut bytes: Vec<u8>, reader: impl Read, most: u64) -> Result<String,
 ///
 /// # Errors
 /// If the bytes are neither UTF-8 nor UTF-16.
-pub fn from_bytes(bytes: Vec<u8>) -> Result<String, TextFileError> {
-    let mut bytes = match bytes[..] {
-        [0xff, 0xfe, ..] => from_utf16(&bytes[2..], u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] => from_utf16(&bytes[2..], u16::from_be_bytes)?,
-        // Without a byte-order mark, assume UTF-16 if exactly one of the first two bytes is zero.
-        // That is how UTF-16 encodes an ASCII character.
-        [first, 0, ..] if first != 0 => from_utf16(&bytes, u16::from_le_bytes)?,
-        [0, first, ..] if first != 0 => from_utf16(&bytes, u16::from_be_bytes)?,
-        _ => bytes,
-    };
-    if bytes.starts_with("\u{feff}".as_bytes()) {
-        bytes.drain(..3);
-    }
-    if bytes.contains(&0) {
+pub fn from_bytes(mut bytes: Vec<u8>) -> Result<String, TextFileError> {
+    let (text, encoding, is_damaged) = UTF_8.decode(&bytes);
+    if text.contains('\0') {
         return Err(TextFileError::Binary);
     }
-    end_lines_with_newline(&mut bytes);
-    String::from_utf8(bytes).map_err(|error| {
-        let (good, rest) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
-        let line = 1 + good.iter().filter(|byte| **byte == b'\n').count();
-        TextFileError::Encoding { line, byte: rest[0] }
-    })
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>, TextFileError> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
-    match String::from_utf16(&units) {
-        Ok(text) if rest.is_empty() => Ok(text.into_bytes()),
-        _ => Err(TextFileError::BrokenUtf16),
+    if is_damaged && encoding != UTF_8 {
+        return Err(TextFileError::BrokenUtf16);
     }
+    if is_damaged {
+        let (good, rest) = bytes.split_at(Encoding::utf8_valid_up_to(&bytes));
+        let line = 1 + good.iter().filter(|byte| **byte == b'\n').count();
+        return Err(TextFileError::Encoding { line, byte: rest[0] });
+    }
+    // The text may be a secret, so only the buffer that the caller gets may hold it.
+    match text {
+        Cow::Borrowed(text) => {
+            let mark = bytes.len() - text.len();
+            bytes.drain(..mark);
+        }
+        Cow::Owned(text) => {
+            bytes.fill(0);
+            std::hint::black_box(&bytes);
+            bytes = text.into_bytes();
+        }
+    }
+    end_lines_with_newline(&mut bytes);
+    Ok(String::from_utf8(bytes).expect("UTF-8 stays valid without some of its carriage returns"))
 }
 
 /// Replaces `\r\n` with `\n` in place, so that no copy of a secret is left in memory.

@@ -26,7 +26,7 @@ HZFxAX3uDMCU3gIhANnsoCjwAoaUPBa5bKc+LOeLzuirfi2uL1o9tB55vnjg\n\
 #[test]
 fn certificates_are_read_as_people_save_them() {
     let plain = certificates(AUTHORITY.as_bytes()).unwrap();
-    let utf16: Vec<u8> = AUTHORITY.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> = format!("\u{feff}{AUTHORITY}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let saved = [
         format!("\u{feff}{AUTHORITY}").into_bytes(),
         AUTHORITY.replace('\n', "\r\n").into_bytes(),

@@ -16,8 +16,6 @@ fn a_text_reads_the_same_however_it_was_saved() {
         marked.as_bytes().to_vec(),
         utf16(&marked, u16::to_le_bytes),
         utf16(&marked, u16::to_be_bytes),
-        utf16(TEXT, u16::to_le_bytes),
-        utf16(TEXT, u16::to_be_bytes),
         utf16(&format!("\u{feff}{windows}"), u16::to_le_bytes),
     ] {
         assert_eq!(from_bytes(bytes.clone()).expect("text"), TEXT, "{bytes:?}");
@@ -34,8 +32,12 @@ fn a_file_that_is_no_text_is_refused_for_its_cause() {
     assert!(why(&[0; 64]).contains("not a text file"));
     assert!(why(b"\x7fELF\x02\x01\x01\0\0").contains("not a text file"));
     assert!(why(b"\xff\xfea").contains("UTF-16"));
-    let large = read_from(io::repeat(b'a'), 2 * 1024 * 1024).expect_err("endless").to_string();
-    assert!(large.contains("more than 2 MiB"), "{large}");
+    assert!(why(b"a=1\0").contains("byte-order mark"));
+    assert!(why(&utf16(TEXT, u16::to_le_bytes)).contains("byte-order mark"));
+    for (most, told) in [(2 << 20, "2 MiB"), (64 << 10, "64 KiB"), (1_000, "1000 bytes")] {
+        let large = read_from(io::repeat(b'a'), most).expect_err("endless").to_string();
+        assert!(large.contains(&format!("more than {told},")), "{large}");
+    }
 }
 
 #[test]
