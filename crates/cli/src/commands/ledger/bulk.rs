@@ -92,13 +92,14 @@ pub(crate) struct Lines {
     pub(super) lines: bool,
     /// With --lines, skip the lines before line N; the first line is 1
     #[arg(long, value_name = "N", requires = "lines", value_parser = value_parser!(u64).range(1..))]
+    #[arg(conflicts_with_all = ["fence", "receipt"])]
     from_line: Option<u64>,
     /// With --lines, check the input and write nothing
     // clap would waive the requirement beside an option that conflicts with --lines.
     #[arg(long, requires = "lines", conflicts_with_all = ["fence", "receipt"])]
     dry_run: bool,
     /// With --lines, append the lines even if they look like parts of one document
-    #[arg(long, requires = "lines")]
+    #[arg(long, requires = "lines", conflicts_with_all = ["fence", "receipt"])]
     verbatim: bool,
 }
 

@@ -40,9 +40,11 @@ pub(super) struct Choices {
     pub(super) uneven_rows: bool,
     /// With --records, store the cells of these CSV columns as numbers, and empty ones as null
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',', value_parser = column, requires = "records")]
+    #[arg(conflicts_with_all = ["value_column", "no_heading", "base64"])]
     pub(super) numbers: Vec<Column>,
     /// Decimal mark of those numbers. By default a point
     #[arg(long, value_name = "MARK", value_parser = decimal, requires = "numbers")]
+    #[arg(conflicts_with_all = ["value_column", "no_heading", "base64"])]
     pub(super) decimal: Option<char>,
 }
 
