@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import wabt from "wabt";
 import { generateKey, hex, loadKey, utf8 } from "../../crates/client/js/src/node.js";
-import { approve, assembleCounter, contractChange, upload } from "../../crates/client/js/test/support/contracts.js";
+import { approval, assembleCounter, contractChange, upload } from "../../crates/client/js/test/support/contracts.js";
 import { change, operatorOf } from "../../crates/client/js/test/support/roles.js";
 import { until } from "../../crates/client/js/test/support/testnet.js";
 import { go, press, search, shows } from "./support/browser.js";
@@ -77,7 +77,7 @@ test("uploads, proposals and a refused module are stated in words", async () => 
   const deeds = `upgradethe contract counter.*9 bytes.*${hex(bad.hash)}.*pausethe contract counter.*resume`;
   await shows(page, ".card:has(.reported)", RegExp(deeds));
   assert.deepEqual(await visit(page, "contracts", { proposal: `transaction/${proposal.txid}` }), []);
-  await go(page, `transaction/${(await approve(ledger.withKey(second), proposal)).txid}`);
+  await go(page, `transaction/${(await ledger.withKey(second).attemptPayload("members", approval(proposal))).txid}`);
   await shows(page, ".verdict", /The proposal was refused in block \d+\.The module is invalid/);
   await go(page, `transaction/${uploaded.txid}`);
   await shows(page, ".operations", /upload\d+ bytes of a contract’s code/);

@@ -54,11 +54,12 @@ export class RemovedError extends ClientError {
   unproven = ["firstKept"];
 }
 
-/** The gateways of a private ledger refuse a read, because the key's roles do not allow it. */
+/** The gateways of a private ledger refuse a read, because the key is not registered or lacks a right. */
 export class ReadDeniedError extends ClientError {
   static CODE = "Q0304";
   name = "ReadDeniedError";
-  /** @type {string | null} What a gateway says that the roles lack, such as `read the key "a"`. */
+  /** @type {string | null} What a gateway says that the roles lack, such as `read the key "a"`. Null for a key
+   * that is not registered. */
   right = null;
   unproven = ["right"];
 }

@@ -12,6 +12,7 @@ import { entries } from "./streams/entries.js";
 import { KeyHistory } from "./streams/history.js";
 import { blocks, onRelease, watch } from "./streams/stream.js";
 import { TopicHistory } from "./streams/topic-history.js";
+import { Writers } from "./writer/account.js";
 import { writerLedger } from "./writer/sending.js";
 import { Writer } from "./writer/writer.js";
 
@@ -54,6 +55,9 @@ export { grpcWeb } from "./wire/web.js";
 /** @typedef {import("./writer/results.js").Written} Written */
 /** @typedef {import("./wire/grpc.js").Transport} Transport */
 /** @typedef {import("./wire/messages.js").Messages} Messages */
+
+/** By what the clients from `withKey` share. @type {WeakMap<object, Writers>} */
+const WRITERS = new WeakMap();
 
 /** A client that talks to several gateways and trusts none of them. `connect` makes one. */
 export class Ledger extends LedgerClient {
@@ -120,13 +124,19 @@ export class Ledger extends LedgerClient {
   }
 
   /**
-   * Makes a writer, which joins writes into shared transactions. With `stopOnFailure`, it sends no write after one
-   * that has failed.
+   * Makes a writer, which joins writes into shared transactions. It sends no write after one that has failed, unless
+   * `stopOnFailure` is false.
    * @param {{ stopOnFailure?: boolean }} [options]
    */
   writer(options = {}) {
     checkOptions(options, ["stopOnFailure"]);
-    return new Writer(writerLedger(this.core, this.sender), options);
+    return new Writer(writerLedger(this.core, this.sender), options, this.#writers);
+  }
+
+  get #writers() {
+    const writers = WRITERS.get(this.core) ?? new Writers();
+    WRITERS.set(this.core, writers);
+    return writers;
   }
 
   /**
@@ -144,6 +154,17 @@ export class Ledger extends LedgerClient {
   async contracts(options = {}) {
     checkOptions(options, READ);
     return this.core.result(options, (signal) => provenContracts(this.core, options, signal));
+  }
+
+  /**
+   * Waits for the writes of all writers, and then ends all calls and connections, also those of the clients from
+   * `withKey`. Throws if one of those writes fails, or an earlier one has failed unnoticed.
+   */
+  async close() {
+    const flushed = this.#writers.close();
+    if (this.#writers.open.size > 0) await flushed.catch(() => {});
+    this.core.close();
+    return flushed;
   }
 
   /** For `await using`. */

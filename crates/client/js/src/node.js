@@ -1,13 +1,23 @@
 // The package in Node.js, which adds gRPC over HTTP/2, TLS, and files for keys and sessions.
+import { writeSync } from "node:fs";
 import { InputError } from "./errors.js";
 import { connect as connectWith } from "./index.js";
 import { grpc } from "./node/http2.js";
 import { fileSessions } from "./node/sessions.js";
+import { describeLoss } from "./writer/account.js";
 
 export * from "./index.js";
 export { AgentKey } from "./node/agent.js";
 export { readKey } from "./node/keys.js";
 export { fileSessions, grpc };
+
+// Like an unhandled rejection, a lost write fails the process.
+process.on("exit", () => {
+  const loss = describeLoss();
+  if (loss === null) return;
+  if (!Number(process.exitCode)) process.exitCode = 1;
+  writeSync(2, `quorate-client: ${loss}\n`);
+});
 
 /** @typedef {import("./node/http2.js").Tls} Tls */
 /**

@@ -9,7 +9,7 @@ test("the calls of kv work once operators have added it, and a call needs its ri
   const net = await Testnet.start({ program: EXAMPLES, options: ["--app", "tokens"] });
   t.after(() => net.stop());
   const [ledger, propose] = [await net.connect(), await operatorOf(net)];
-  const writer = ledger.writer();
+  const writer = ledger.writer({ stopOnFailure: false });
   assert.deepEqual((await ledger.applications()).applications, ["tokens", "coord"]);
   await assert.rejects(ledger.put("a", "1"), { name: "InputError", message: /"tokens".*quorate app add kv/ });
   await assert.rejects(writer.put("a", "1"), { name: "NotSentError", message: /quorate app add kv/ });

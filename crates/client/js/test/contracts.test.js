@@ -224,11 +224,10 @@ test("proposals state their changes, and a last approval its refusal", async () 
     { kind: "deployContract", name: "counter", module: bad, replaces: module.hash },
     { kind: "pauseContract", name: "counter" },
   ]);
-  const approval = await approve(world.direct.withKey(second), proposal);
-  assert.match(
-    String(approval),
-    /committed in block \d+, and ended the proposal without a change: the module is invalid/,
-  );
+  await assert.rejects(approve(world.direct.withKey(second), proposal), {
+    code: "Q0417",
+    message: /committed in block \d+, and ended the proposal without a change: the module is invalid/,
+  });
   const { record } = await counter.record();
   assert.deepEqual([record.paused, record.module], [true, module]);
   assert.deepEqual(shown(await counter.keys().toArray()), await counters());

@@ -121,6 +121,11 @@ test("a lock has one holder at a time, is renewed, and fences off its former hol
   await until(async () => (await second.lease("job")).lease === null, "the release");
 });
 
+test("a lock fails if operators have ended its lease since the last renewal", async () => {
+  const end = () => world.net.run("lease", "end", "ended", "--key", "keys/operator.pem");
+  await assert.rejects(world.direct.lock("ended", end, { lastsMs: 3_600_000 }), LeaseLostError);
+});
+
 test("the ledger refuses a stranger's lock, also while another holds it", async () => {
   const stranger = await world.net.connect({ key: await generateKey() });
   const refused = () => assert.rejects(stranger.lock("job", assert.fail), { name: "LeaseRefusedError", code: "Q0402" });
@@ -128,8 +133,8 @@ test("the ledger refuses a stranger's lock, also while another holds it", async 
   await world.direct.lock("job", refused);
 });
 
-test("a writer joins writes in the order of the calls, and an invalid one fails alone", async () => {
-  const writer = world.direct.writer();
+test("a writer joins writes in the order of the calls, and an invalid one can fail alone", async () => {
+  const writer = world.direct.writer({ stopOnFailure: false });
   const appends = Array.from({ length: 1_500 }, (_, at) => writer.append("joined", `${at}`));
   writer.put("film", new Uint8Array(300_000));
   const writes = [writer.put("key", "a"), writer.putFor("key", "b", 3_600_000), writer.delete("absent")];
@@ -151,7 +156,7 @@ test("a writer joins writes in the order of the calls, and an invalid one fails 
 test("a writer settles a lost transaction before it sends the next", async () => {
   const { ledger } = await world.connect({ timeoutMs: 3_000 });
   await ledger.put("connected", "", { timeoutMs: TIMEOUT_MS });
-  const writer = ledger.writer();
+  const writer = ledger.writer({ stopOnFailure: false });
   for (const proxy of world.proxies) proxy.before.SubmitAndWait = () => Promise.reject(refusal("UNAVAILABLE"));
   const lost = await writer.append("settled", "lost").catch((error) => error);
   assert.deepEqual([lost.outcome.kind, lost.mayStillCommit], ["unknown", true]);

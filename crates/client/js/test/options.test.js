@@ -12,7 +12,7 @@ test("a call refuses an option that it does not know, whatever its name and valu
   const genesis = (await vectors("genesis.json")).file;
   const ledger = await connect({ genesis, key, transport, endpoints: "unused.invalid", followMembers: false });
   t.after(() => ledger.close());
-  const writer = ledger.writer();
+  const writer = ledger.writer({ stopOnFailure: false });
   for (const options of [{ ttlMs: 500 }, { readers: undefined }, { dryRun: false }]) {
     const named = new RegExp(`option "${Object.keys(options)}"`);
     const writes = [

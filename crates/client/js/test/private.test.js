@@ -48,7 +48,10 @@ test("a client that knows only the ledger id reads through the gateway that dema
 
 test("nobody reads without a registered key", async () => {
   for (const key of [undefined, await generateKey()]) {
-    await assert.rejects((await net.connect({ endpoints, tls, key })).value("sealed"), /key of a registered client/);
+    await assert.rejects((await net.connect({ endpoints, tls, key })).value("sealed"), {
+      name: "ReadDeniedError",
+      message: /key of a registered client/,
+    });
   }
   const keyless = await net.connect({ endpoints, tls, key: undefined });
   assert.equal(fromUtf8(await keyless.withKey(net.key).value("sealed")), "first");
@@ -64,4 +67,14 @@ test("each mistake with TLS is named with its remedy", async () => {
     const ledger = await net.connect({ endpoints: [endpoint], tls: given });
     await assert.rejects(ledger.value("sealed", { guarantee: "local" }), remedy);
   }
+});
+
+test("with certificates, nothing goes in plain unless an endpoint says http://", async () => {
+  const bare = endpoints.map((address) => address.replace("https://", ""));
+  for (const given of [tls, () => tls, { cert: tls.cert, key: tls.key }]) {
+    const ledger = await net.connect({ endpoints: [...bare.slice(1), net.endpoints[0]], tls: given });
+    assert.deepEqual(ledger.endpoints, [...endpoints.slice(1), net.endpoints[0]]);
+    await assert.rejects(net.connect({ tls: given }), { name: "InputError", message: /only http:/ });
+  }
+  assert.equal(fromUtf8(await (await net.connect({ endpoints: bare, tls })).value("sealed")), "first");
 });

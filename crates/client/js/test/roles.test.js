@@ -71,6 +71,12 @@ test("a refusal names the operation and the missing right", async () => {
   assert.equal(await acme.value("acme/lost"), null);
 });
 
+test("a denied read names the missing right, and not the registration", async () => {
+  for (const read of [() => acme.value("other"), () => acme.watch("acme/")[Symbol.asyncIterator]().next()]) {
+    await assert.rejects(read, ({ message }) => /lack the right to read/.test(message) && !/registered/.test(message));
+  }
+});
+
 test("a lock waits for a holder that it may not see", async () => {
   const blind = await net.connect({ key: await addHolder(propose, "blind", [under(3, "acme/", "w")]) });
   let waiting;

@@ -169,7 +169,7 @@ test("a failure that nobody awaits is no unhandled rejection, and outlives an ab
 });
 
 test("flushes that wait together both hear of a failure", async () => {
-  const writer = new Writer(new LedgerModel(), { stopOnFailure: true });
+  const writer = new Writer(new LedgerModel());
   const [bad, later] = [writer.append("log", BAD_DATA), writer.append("log", "later")];
   const results = await Promise.allSettled([bad, writer.flush(), writer.flush()]);
   assert.ok(results.every((result) => result.reason instanceof WriteError && result.reason === results[0].reason));

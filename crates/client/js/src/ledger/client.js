@@ -223,6 +223,9 @@ export class LedgerClient extends LedgerReader {
     checkOptions(options, READ);
     const { guarantee = "current", signal, timeoutMs } = options;
     const name = keyBytes(key);
+    if (guarantee === "local" && options.maxAgeMs !== undefined) {
+      throw new InputError('a local read cannot keep to maxAgeMs: use the guarantee "proven"');
+    }
     if (guarantee === "ordered") return orderedValue(await this.execute([op.get(name)], { signal, timeoutMs }));
     return this.core.result(options, (signal) =>
       guarantee === "local"

@@ -70,6 +70,12 @@ export async function prepare(options) {
     onFalseAnswer,
   };
   for (const address of addresses) addGateway(parts, address);
+  if (transport.hasCertificates && !endpoints && parts.gateways.every(({ address }) => address.startsWith("http:"))) {
+    throw new InputError(
+      "`tls` would protect nothing, because the genesis has only http:// addresses: pass the gateways' https:// " +
+        "addresses as `endpoints`, or leave out `tls`",
+    );
+  }
   const genesis = isId ? await fetchGenesis(parts, pinned, signal) : pinned;
   parts.access.isNeeded ||= genesis.registry === "private";
   const core = new Core(Trust.of(genesis), parts);

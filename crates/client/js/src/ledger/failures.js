@@ -166,8 +166,9 @@ function withoutLies(failures, gateways, faults) {
     const code = isAgreed(count("NOT_FOUND"), gateways, faults) ? "Q0506" : undefined;
     return new TooOldError(`no gateway has a block that is new enough: ${why}`, { code });
   }
-  if (count("UNAUTHENTICATED"))
-    return new ClientError(`reading needs the key of a registered client: ${why}`, { code: "Q0304" });
+  if (isAgreed(count("UNAUTHENTICATED"), gateways, faults)) {
+    return new ReadDeniedError(`reading needs the key of a registered client: ${why}`);
+  }
   if (failures.length > 0 && failures.every((one) => one.reason === "UNSUPPORTED")) {
     return new ClientError(`no gateway knows this call, so upgrade the nodes: ${why}`);
   }

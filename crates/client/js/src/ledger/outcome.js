@@ -233,10 +233,15 @@ function remedy(outcome) {
 }
 
 /**
- * Throws a `NotCommittedError` unless the transaction committed.
+ * Throws a `NotCommittedError` unless the transaction committed, and a `QuorateError` if it is an approval that has
+ * changed nothing.
  * @param {Outcome} outcome
  */
 export function committed(outcome) {
   if (outcome.kind !== "committed") throw new NotCommittedError(outcome);
+  if (outcome.contractRefusal) {
+    const message = `the transaction ${describeOutcome(outcome)}; correct the module, and propose it again`;
+    throw new QuorateError(message, { code: "Q0417" });
+  }
   return outcome;
 }

@@ -71,11 +71,6 @@ export class LedgerReader {
     return this.core.addGateway(address).index;
   }
 
-  /** Ends all calls and connections, also those of the clients from `withKey`. */
-  async close() {
-    this.core.close();
-  }
-
   /**
    * Calls one gateway, and returns its answer UNVERIFIED.
    * @template {Method} M

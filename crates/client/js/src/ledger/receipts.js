@@ -3,7 +3,7 @@ import { InputError, ON_ITS_WAY, ProofError, RemovedError, meaning } from "../er
 import { equal, fromHex, isBytes } from "../format/bytes.js";
 import { Receipt } from "../proof/receipt.js";
 import { sleep } from "../wire/waiting.js";
-import { caughtLie, hasStatus, isAgreed, isOnItsWay, saysReadDenied, summary } from "./failures.js";
+import { caughtLie, hasStatus, isAgreed, isOnItsWay, summary } from "./failures.js";
 import { race } from "./hedging.js";
 import { executed, notFound, superseded } from "./outcome.js";
 
@@ -113,7 +113,8 @@ export async function findOutcome(core, txid, waitMs, signal) {
   const unaware = result.failures.filter((one) => hasStatus(one, "NOT_FOUND", "OUT_OF_RANGE"));
   const lie = unaware.length <= core.faults && caughtLie(result.failures);
   if (lie) throw lie;
-  const isReadDenied = isAgreed(result.failures.filter(saysReadDenied).length, core.gateways.length, core.faults);
+  const denials = result.failures.filter((one) => hasStatus(one, "UNAUTHENTICATED"));
+  const isReadDenied = isAgreed(denials.length, core.gateways.length, core.faults);
   const awaited = isOnItsWay(result.failures, core.faults) && { code: ON_ITS_WAY };
   return notFound(txid, { why: summary(result.failures), isReadDenied, ...awaited });
 }

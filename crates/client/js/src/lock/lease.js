@@ -6,9 +6,11 @@
 import { InputError } from "../errors.js";
 import { asBytes, equal, fromUtf8, hex, quoted, randomBytes } from "../format/bytes.js";
 import { op } from "../format/operations.js";
+import { Scope } from "../wire/waiting.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { Operation } from "../format/operations.js" */
+/** @import { CallOptions } from "../ledger/core.js" */
 /** @import { LockLedger } from "./ledger.js" */
 
 // Ledger time may run ahead of real time by up to this many times `max-clock-skew`.
@@ -96,8 +98,24 @@ export class Lease {
 
   /** Lets others take the lease at once. If that fails, the lease lasts until it expires. */
   async release() {
-    if (!this.#mayBeGranted) return;
-    const operations = [op.release(this.name, this.#holder)];
-    await this.#ledger.attempt(operations, { timeoutMs: RELEASE_TIMEOUT_MS }).catch(() => {});
+    if (this.#mayBeGranted) await this.#release({ timeoutMs: RELEASE_TIMEOUT_MS });
+  }
+
+  /**
+   * Releases a lease that is held by the clocks, and returns whether the ledger had ended it, as operators can. Only an
+   * answer before the deadline tells that from an expiry, so this waits no longer.
+   * @param {AbortSignal} [signal]
+   */
+  async hasEndedEarly(signal) {
+    const scope = new Scope(signal).limit(this.leftMs, () => null);
+    const output = await this.#release({ signal: scope.signal }).finally(() => scope.end());
+    return output?.kind === "done" && !output.existed && this.leftMs > 0;
+  }
+
+  /** @param {CallOptions} options */
+  async #release(options) {
+    const outcome = await this.#ledger.attempt([op.release(this.name, this.#holder)], options).catch(() => null);
+    this.#mayBeGranted = outcome === null || outcome.kind === "unknown";
+    return outcome?.kind === "committed" ? outcome.outputs[0] : undefined;
   }
 }

@@ -57,7 +57,11 @@ export async function lock(ledger, name, body, options = {}) {
   signal?.throwIfAborted();
   try {
     await take(ledger, lease, waitMs, signal);
-    return await new Holding(lease, lastsMs, new Scope(signal, ledger.closed)).run(body);
+    const result = await new Holding(lease, lastsMs, new Scope(signal, ledger.closed)).run(body);
+    if (await lease.hasEndedEarly(signal)) {
+      throw new LeaseLostError(`the lease ${lease.shownName} was ended while the body ran`);
+    }
+    return result;
   } finally {
     await lease.release();
   }

@@ -8,16 +8,19 @@ import { parseAddress } from "../wire/address.js";
 import { NoAnswerError, SERVICE, checkStatus, frame, frames, httpError } from "../wire/grpc.js";
 import { onAbort } from "../wire/waiting.js";
 import { lookupUntil } from "./lookup.js";
+import { REVOKED, revocationCheck } from "./revocation.js";
 
-/** @import { SecureContext } from "node:tls" */
 /** @import { Call, Transport } from "../wire/grpc.js" */
 /**
- * How to reach https gateways. All files are PEM, and are given by their contents.
+ * How to reach https gateways. All files are PEM, and are given by their contents. With any of them, `HOST:PORT` means
+ * `https://`.
  * @typedef {object} Tls
- * @property {string | Uint8Array} [ca] The authorities to trust, in place of the public ones.
+ * @property {string | Uint8Array} [ca] The authorities to trust, in place of the public ones, and their revocation
+ *   lists.
  * @property {string | Uint8Array} [cert] The client's certificate, for gateways that demand one.
  * @property {string | Uint8Array} [key] The key of that certificate.
  */
+/** @typedef {Pick<import("node:tls").ConnectionOptions, "secureContext" | "checkServerIdentity">} Security */
 
 // While calls are open, a connection gets a ping after one tick without any byte, and counts as dead after a few more.
 // Counting ticks, and not time, keeps a blocked event loop from condemning a healthy connection.
@@ -33,6 +36,7 @@ const MAX_SESSION_MEMORY = 2_048;
 /** @type {[RegExp, string][]} */
 const REMEDIES = [
   [/SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/, "set tls.ca to the authority that issued the gateway's certificate"],
+  [new RegExp(REVOKED), "its operator must replace the certificate"],
   [/ALTNAME/, "use an address that the gateway's certificate names"],
   [/CERTIFICATE_REQUIRED/, "the gateway demands a client certificate: set tls.cert and tls.key"],
   [/ALERT_(UNKNOWN_CA|BAD_CERT|CERTIFICATE|DECRYPT)/, "the gateway does not accept the certificate in tls.cert"],
@@ -47,12 +51,14 @@ const REMEDIES = [
 export function grpc(options = {}) {
   checkOptions(options, ["tls"], "grpc");
   const { tls = {} } = options;
-  const context = () => secureContext(typeof tls === "function" ? tls() : tls);
+  const context = () => security(typeof tls === "function" ? tls() : tls);
   const fixed = context();
   const [current, activity] = [typeof tls === "function" ? context : () => fixed, new Activity()];
+  const hasCertificates = fixed.secureContext !== undefined;
   return {
+    hasCertificates,
     open(given) {
-      const link = new Link(parseAddress(given), current, activity);
+      const link = new Link(parseAddress(given, hasCertificates ? "https" : "http"), current, activity);
       // Programs wrap a channel by copying its properties.
       return {
         address: link.address,
@@ -64,8 +70,8 @@ export function grpc(options = {}) {
   };
 }
 
-/** @param {Tls} tls */
-function secureContext(tls) {
+/** @param {Tls} tls @returns {Security} */
+function security(tls) {
   checkOptions(tls, ["ca", "cert", "key"], "tls");
   /** @type {Record<string, Buffer>} */
   const files = {};
@@ -75,8 +81,10 @@ function secureContext(tls) {
     if (!files[name].includes("-----BEGIN ")) throw new InputError(`tls.${name} must be the contents of a PEM file`);
   }
   if (!files.cert !== !files.key) throw new InputError("tls.cert and tls.key must be given together");
+  if (Object.keys(files).length === 0) return {};
   try {
-    return Object.keys(files).length > 0 ? createSecureContext(files) : undefined;
+    const checkServerIdentity = files.ca && revocationCheck(files.ca);
+    return { secureContext: createSecureContext(files), ...(checkServerIdentity && { checkServerIdentity }) };
   } catch (error) {
     throw new InputError(`the files in tls cannot be used: ${/** @type {Error} */ (error).message}`);
   }
@@ -95,7 +103,7 @@ class Link {
   #context;
   #activity;
 
-  /** @param {string} address @param {() => SecureContext | undefined} context @param {Activity} activity */
+  /** @param {string} address @param {() => Security} context @param {Activity} activity */
   constructor(address, context, activity) {
     if (new URL(address).pathname !== "/")
       throw new InputError(`the endpoint ${address} has a path, which needs grpcWeb`);
@@ -216,16 +224,16 @@ class Connection {
   #error;
 
   /**
-   * @param {string} address @param {SecureContext | undefined} secureContext @param {Activity} activity
+   * @param {string} address @param {Security} security @param {Activity} activity
    * @param {{ isPatient: boolean, onOpen: () => void, onStall: () => void }} options Unless `isPatient`, Node.js gives
    *   each address of a name but the last only a fraction of a second.
    */
-  constructor(address, secureContext, activity, { isPatient, onOpen, onStall }) {
+  constructor(address, security, activity, { isPatient, onOpen, onStall }) {
     const settings = { enablePush: false, initialWindowSize: STREAM_WINDOW };
     const patience = isPatient ? { autoSelectFamilyAttemptTimeout: RIVAL_LIMITS_MS[0] } : {};
     const { signal } = this.#opening;
     const options = {
-      secureContext,
+      ...security,
       settings,
       maxSessionMemory: MAX_SESSION_MEMORY,
       signal,

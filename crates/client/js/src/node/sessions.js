@@ -17,6 +17,8 @@ import { randomSession } from "../ledger/session.js";
 
 /** libuv's `UV_FS_O_EXLOCK` on Windows, for which Node.js has no name. */
 const EXCLUSIVE = 0x1000_0000;
+/** Only the owner may read the directories, because they hold transactions of what may be a private ledger. */
+const PRIVATE = { recursive: true, mode: 0o700 };
 const RETRY_MS = 2;
 /** How long another program, such as a virus scanner, may keep a file from the client on Windows. */
 const IN_USE_MS = 2_000;
@@ -33,8 +35,9 @@ export function fileSessions(directory) {
       take: () => update(own, ({ session, number }) => ({ session, number: number + 1n })),
       renew: async (full) => void (await update(own, (now) => (now.session === full ? fresh() : now))),
       async keep(txid, signed) {
-        await mkdir(pending, { recursive: true });
+        await mkdir(pending, PRIVATE);
         await sync(file(txid), "w", hex(signed));
+        if (!isWindows()) await sync(pending, "r");
       },
       forget: (txid) => rm(file(txid), { force: true }),
       pending: () => readPending(pending),
@@ -50,7 +53,7 @@ const fresh = () => ({ session: randomSession(), number: 0n });
  * @param {(now: SessionNumber) => SessionNumber} change
  */
 async function update(directory, change) {
-  await mkdir(directory, { recursive: true });
+  await mkdir(directory, PRIVATE);
   const lock = isWindows() ? await openExclusively(join(directory, "lock")) : null;
   try {
     return await advance(directory, change);
@@ -105,7 +108,7 @@ async function advance(directory, change) {
 
 /** @param {string} path @param {string} flags @param {string} [text] */
 async function sync(path, flags, text) {
-  const file = await patiently(() => open(path, flags));
+  const file = await patiently(() => open(path, flags, 0o600));
   try {
     if (text) await file.writeFile(text);
     await file.sync();
@@ -116,7 +119,7 @@ async function sync(path, flags, text) {
 
 /** @param {string} directory */
 async function readPending(directory) {
-  await mkdir(directory, { recursive: true });
+  await mkdir(directory, PRIVATE);
   const found = [];
   for (const name of (await readdir(directory)).filter((one) => one.endsWith(".tx")).sort()) {
     try {

@@ -8,6 +8,7 @@ import { readRefusal } from "./details.js";
  * @typedef {object} Transport
  * @property {(address: string) => Channel} open Checks an address. It does not connect before the first call.
  * @property {number} [maxWaitMs] The longest time for which a call may ask a gateway to wait.
+ * @property {boolean} [hasCertificates] Whether the program has given it certificates, and so expects TLS.
  * @property {boolean} [streams] False if blocks must be polled, because no call may stay open.
  */
 /**
@@ -52,7 +53,7 @@ export class NoAnswerError extends ClientError {
   /** @param {StatusName} status @param {string} why @param {string | null} [details] `grpc-status-details-bin`. */
   constructor(status, why, details) {
     const { code, reason = null, firstKept = null, right } = readRefusal(status, details);
-    const text = right && !why.includes(right) ? `the key lacks the right to ${right}: ${why}` : why;
+    const text = right ? `the client's roles lack the right to ${right}` : why;
     super(printable(text), { code });
     /** The gateway's reason for programs, such as `BLOCK_PRUNED`. */
     this.reason = reason;

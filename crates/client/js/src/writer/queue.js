@@ -22,7 +22,7 @@ const MAX_BYTES_IN_FLIGHT = 4 << 20;
 // The queue is full when its unfinished writes take this many bytes, each with some more for its promise.
 const QUEUE_BYTES = 4 << 20;
 const WRITE_OVERHEAD_BYTES = 256;
-const STOPPED = "the writer has stopped at an earlier failure";
+const STOPPED = "the writer has stopped at an earlier failure (make a new one, or pass stopOnFailure: false)";
 
 /**
  * @typedef {object} Write
@@ -69,6 +69,10 @@ export class Queue {
 
   get isFull() {
     return this.#unfinishedBytes >= QUEUE_BYTES;
+  }
+
+  get stopped() {
+    return this.#stopped;
   }
 
   /** How many writes the queue has taken so far. */

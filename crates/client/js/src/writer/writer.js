@@ -1,11 +1,13 @@
 // The writer, which joins concurrent writes into shared transactions. Every replica verifies, indexes and proves each
 // transaction, and the writes in one share that cost.
+/// <reference lib="esnext.disposable" preserve="true" />
 
 import { ClientError, InputError } from "../errors.js";
 import { hex } from "../format/bytes.js";
 import { checkOptions, checkSurplus } from "../format/options.js";
 import { encodeOperations, op } from "../format/operations.js";
 import { abortable } from "../wire/waiting.js";
+import { Account, Writers } from "./account.js";
 import { Queue } from "./queue.js";
 import { Courier } from "./sending.js";
 
@@ -25,12 +27,14 @@ const EMPTY_TURNS = 32;
  *
  * A write takes its place in the order at its call. The writes to one key or topic take effect in that order, each at
  * most once. A write's promise rejects with an `InputError` or a `WriteError`. Nobody has to await it: `flush` reports
- * the failure too.
+ * the failure too, or else the client's `close`. By default, the writer sends no write after one that has failed.
  */
 export class Writer {
   #ledger;
   #courier;
   #queue;
+  #writers;
+  #account;
   #isScheduled = false;
   #isClosed = false;
   /** @type {{promise: Promise<void>, resolve: () => void} | null} */
@@ -39,8 +43,12 @@ export class Writer {
   /**
    * @param {WriterLedger} ledger
    * @param {{stopOnFailure?: boolean}} [options]
+   * @param {Writers} [writers] Those of the same client.
    */
-  constructor(ledger, { stopOnFailure = false } = {}) {
+  constructor(ledger, { stopOnFailure = true } = {}, writers = new Writers()) {
+    if (typeof stopOnFailure !== "boolean") throw new InputError("stopOnFailure must be true or false");
+    this.#writers = writers;
+    this.#account = new Account(writers);
     this.#ledger = ledger;
     this.#courier = new Courier(ledger);
     this.#queue = new Queue(ledger.room, stopOnFailure);
@@ -88,6 +96,7 @@ export class Writer {
 
   /**
    * Waits while the queue is full. A loop that does not await its writes awaits this, so that its memory is bounded.
+   * If the writer has stopped, it throws the failure.
    * @param {{signal?: AbortSignal}} [options]
    */
   async drain(options = {}) {
@@ -100,6 +109,10 @@ export class Writer {
       }
       await abortable(this.#room.promise, signal);
     }
+    const { stopped } = this.#queue;
+    if (stopped === null) return;
+    await this.flush({ signal });
+    throw stopped.error;
   }
 
   /**
@@ -112,10 +125,12 @@ export class Writer {
     checkOptions(options, ["signal"], "writer.flush");
     const { signal } = options;
     signal?.throwIfAborted();
+    const end = this.#queue.taken;
     /** @type {Promise<import("./flushes.js").Earliest>} */
     const flushed = new Promise((resolve) => this.#queue.flush((failure) => (resolve(failure), !signal?.aborted)));
     this.#queue.answerFlushes();
     const failure = await abortable(flushed, signal);
+    this.#account.forgetBelow(end);
     if (failure !== null) throw failure.error;
   }
 
@@ -129,6 +144,11 @@ export class Writer {
     return this.flush(options);
   }
 
+  /** For `await using`. */
+  async [Symbol.asyncDispose]() {
+    await this.close();
+  }
+
   /**
    * @param {string} call
    * @param {number} count How many arguments the call takes.
@@ -139,8 +159,8 @@ export class Writer {
   #write(call, count, surplus, build) {
     // No flush will report this error, so it may count as unhandled.
     if (this.#isClosed) return Promise.reject(new ClientError("the writer was closed: make a new one"));
-    /** @type {Promise<Written>} */
-    const written = new Promise((resolve, reject) => {
+    if (this.#writers.isClosed) return Promise.reject(new ClientError("the client was closed"));
+    const written = this.#account.enter(this.#queue.taken, (resolve, reject) => {
       try {
         checkSurplus(call, count, surplus);
         this.#queue.push(this.#encode(build(), resolve, reject));
@@ -149,7 +169,6 @@ export class Writer {
         reject(error);
       }
     });
-    written.catch(ignore);
     this.#schedule(0);
     return written;
   }
@@ -225,5 +244,5 @@ export class Writer {
     void this.#schedule(answered);
   }
 }
-
-function ignore() {}
+// An engine without `Symbol.asyncDispose` has named that method "undefined".
+Reflect.deleteProperty(Writer.prototype, "undefined");

@@ -17,7 +17,8 @@ export async function upload(operator, wasm) {
   return { outcome, module: { hash: sha256(wasm), bytes: wasm.length, parts: [sha256(wasm)] } };
 }
 
-export const approve = (operator, { txid }) => operator.executePayload("members", concat(u8(2), txid, u8(0)));
+export const approval = ({ txid }) => concat(u8(2), txid, u8(0));
+export const approve = (operator, proposal) => operator.executePayload("members", approval(proposal));
 
 export const contractChange = {
   deploy: (name, { hash, bytes, parts }, replaces = null) =>

@@ -195,7 +195,7 @@ const calls = {
     return { gist: change((await once(watches, ledger, begin).next()).value) };
   },
   async writes(ledger, keys) {
-    const writer = once(writers, ledger, () => ledger.writer());
+    const writer = once(writers, ledger, () => ledger.writer({ stopOnFailure: false }));
     return { gist: await Promise.all(keys.map((key) => writer.putFor(key, "v", 600_000).then(() => ({}), failed))) };
   },
   async past(ledger, kind, name) {
