@@ -14,7 +14,7 @@ use crate::commands::Command;
 use crate::failure::Failure;
 use crate::options::Global;
 use clap::Parser;
-pub(crate) use environment::misspelt_variables;
+pub(crate) use environment::ignored_variables;
 pub(crate) use style::color_in;
 
 #[derive(Debug, Parser)]
@@ -38,9 +38,6 @@ pub(crate) struct Cli {
     pub(crate) global: Global,
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// Names the options and variables that were given, but have no effect.
-    #[arg(skip)]
-    pub(crate) warnings: Vec<String>,
     /// Why the command must not run, although its arguments are well-formed.
     #[arg(skip)]
     pub(crate) refusal: Option<Failure>,

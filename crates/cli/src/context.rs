@@ -210,13 +210,14 @@ impl Context {
         let is_private = match self.global.genesis.as_deref().and_then(hash) {
             Some(ledger) => {
                 builder = builder.genesis_hash(ledger);
-                None
+                // `connect` looks again, once it has the genesis.
+                false
             }
             None => {
                 let trust = self.trust()?;
                 let is_private = trust.genesis().registry == RegistryMode::Private;
                 builder = builder.genesis(trust);
-                Some(is_private)
+                is_private
             }
         };
         if let Some(key) = self.needed_key(is_private)? {
@@ -227,7 +228,12 @@ impl Context {
 
     /// Makes a relay, which needs no gateway to be up if the genesis is a file.
     pub(crate) async fn relay(&self) -> Result<Relay> {
-        self.builder()?.relay().await.map_err(|error| self.not_connected(error))
+        let mut context = self.clone();
+        // A ledger id does not say whether reads need the key, so one that cannot be read is an error.
+        if self.global.genesis.as_deref().and_then(hash).is_some() {
+            context.global.key_use = KeyUse::Signs;
+        }
+        context.builder()?.relay().await.map_err(|error| self.not_connected(error))
     }
 
     /// Connects a client. If there is no key, the client can only read.
@@ -252,6 +258,9 @@ impl Context {
 
     async fn connect(&self, builder: Builder) -> Result<Client> {
         let client = builder.connect().await.map_err(|error| self.not_connected(error))?;
+        if client.public_key().is_none() && client.trust().genesis().registry == RegistryMode::Private {
+            self.needed_key(true)?;
+        }
         if client.clock_ahead_ms() != 0 {
             let seconds = client.clock_ahead_ms() / 1_000;
             self.output.note(format!(
@@ -321,18 +330,13 @@ impl Context {
     }
 
     /// Reads the user's key if the command needs one. A read-only command can run without a key
-    /// unless the ledger is private. `is_private` is `None` if the genesis is not known yet.
-    fn needed_key(&self, is_private: Option<bool>) -> Result<Option<SigningKey>> {
+    /// unless the ledger is private.
+    fn needed_key(&self, is_private: bool) -> Result<Option<SigningKey>> {
         let Some(path) = self.key_path().filter(|_| self.global.key_use != KeyUse::Nothing) else {
             return Ok(None);
         };
         match self.read_key(&path) {
-            Err(failure) if self.global.key_use == KeyUse::Reads && is_private != Some(true) => {
-                if is_private.is_none() {
-                    self.output.note(format!("warning: reading without a key: {}", failure.sentence()));
-                }
-                Ok(None)
-            }
+            Err(_) if self.global.key_use == KeyUse::Reads && !is_private => Ok(None),
             read => read.map(Some),
         }
     }
@@ -348,10 +352,10 @@ impl Context {
             return builder;
         };
         builder.sessions_if_usable_in(dir, move |error| {
-            output.note(match error {
-                SessionError::Malformed(..) => format!("warning: {error}; a new session replaces it"),
-                _ => format!("warning: the next command cannot continue this session: {error}"),
-            });
+            // A new session replaces a damaged one, and serves as well.
+            if !matches!(error, SessionError::Malformed(..)) {
+                output.note(format!("warning: the next command cannot continue this session: {error}"));
+            }
         })
     }
 
@@ -370,7 +374,7 @@ impl Context {
             .timeout(patience);
         let mut builder = self.with_tls(builder).map_err(|failure| failure.sentence())?;
         // The first client has reported any problem with the key.
-        if let Ok(Some(key)) = self.needed_key(Some(true)) {
+        if let Ok(Some(key)) = self.needed_key(true) {
             builder = builder.signer(key);
         }
         let client = builder.connect().await.map(|client| client.with_timeout(self.global.timeout));

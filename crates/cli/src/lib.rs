@@ -114,7 +114,7 @@ pub fn main_with(applications: Vec<Arc<dyn Application>>) -> ExitCode {
     // Commands such as `lock` run this program again as a helper process. The helper does not warn
     // about misspelt environment variables, because the original process has already done so.
     if !matches!(cli.command, Command::Below { .. } | Command::Guard { .. }) {
-        for warning in args::misspelt_variables().into_iter().chain(cli.warnings) {
+        for warning in args::ignored_variables() {
             output.note(format!("warning: {warning}"));
         }
     }

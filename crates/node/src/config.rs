@@ -276,6 +276,10 @@ pub enum ConfigError {
     #[error("peer.gateways-cert and peer.gateways-key belong together: set both or none")]
     HalfGatewayIdentity,
     #[error(
+        "api.access-log-mib is set, but the node keeps no access log: name its file in api.access-log, or remove the size"
+    )]
+    NoAccessLog,
+    #[error(
         "peer.addresses has an address for {name:?}, but no member has this name: correct or remove it; \
          the members are {members}"
     )]
@@ -301,31 +305,6 @@ impl FileConfig {
     pub fn shown_certificate(&self) -> Option<(&PathBuf, &PathBuf)> {
         let own = self.peer.gateways_cert.as_ref().zip(self.peer.gateways_key.as_ref());
         own.or_else(|| self.api.tls_cert.as_ref().zip(self.api.tls_key.as_ref()))
-    }
-
-    /// Describes each setting that has no effect on the node of the member `name`.
-    pub fn unused_settings(&self, name: &str) -> Vec<String> {
-        const MOST_BLOCK_FILE_MIB: u16 = 4_096;
-        let Self { node, api, storage, .. } = self;
-        let mut found = Vec::new();
-        if !node.name.is_empty() && node.name != name {
-            found.push(format!(
-                "node.name is {:?}, which has no effect: the name of this member is {name:?}; remove the setting",
-                node.name
-            ));
-        }
-        if api.plain && api.tls_cert.is_some() {
-            found.push(
-                "api.plain has no effect with api.tls-cert: the client API accepts only TLS".to_owned(),
-            );
-        }
-        if api.access_log.is_none() && api.access_log_mib != ApiSection::default().access_log_mib {
-            found.push("api.access-log-mib has no effect without api.access-log".to_owned());
-        }
-        if storage.block_file_mib.get() > MOST_BLOCK_FILE_MIB {
-            found.push(format!("storage.block-file-mib has no effect above {MOST_BLOCK_FILE_MIB}"));
-        }
-        found
     }
 
     /// Reads the configuration file at `path`. Variables in `environment` override individual keys:
@@ -417,6 +396,11 @@ impl FileConfig {
         }
         if config.peer.gateways_cert.is_some() != config.peer.gateways_key.is_some() {
             return Err(ConfigError::HalfGatewayIdentity);
+        }
+        if config.api.access_log.is_none()
+            && config.api.access_log_mib != ApiSection::default().access_log_mib
+        {
+            return Err(ConfigError::NoAccessLog);
         }
         Ok(config)
     }

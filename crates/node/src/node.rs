@@ -334,9 +334,6 @@ fn start(
     if let Err(unknown) = peer_names::check(&config.peer.addresses, &member.trust) {
         tracing::warn!(event = "unknown_peer", %unknown, "{unknown}");
     }
-    for unused in config.unused_settings(&member.name()) {
-        tracing::warn!(event = "setting_unused", "{unused}");
-    }
     let members = member.trust.members();
     let others = members.iter().filter(|(peer, _)| *peer != member.me);
     loaded.metrics.expect_peers(others.map(|(_, other)| other.name.as_str()));

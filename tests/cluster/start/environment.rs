@@ -24,6 +24,9 @@ fn ordinary_environments_stop_no_command() {
         get.env(format!("QUORATE_{name}"), "");
     }
     said(&mut get);
+    // A variable is no error for a command that would refuse its option.
+    said(net.command(&["node", "check", "--dir", "node0"]).env("QUORATE_GENESIS", "other.toml"));
+    assert_eq!(net.fail(&["node", "check", "--dir", "node0", "--genesis", "other.toml"], 2)["code"], "Q0101");
     let warning = said(net.command(&["status"]).env("QUORATE_END_POINTS", "a:1"));
     assert!(warning.contains("did you mean QUORATE_ENDPOINTS?"), "{warning}");
 
@@ -38,9 +41,8 @@ fn ordinary_environments_stop_no_command() {
     let mut sessions = std::fs::read_dir(&state).unwrap().map(|entry| entry.unwrap().path());
     let session = sessions.find(|path| path.extension().is_some()).unwrap();
     std::fs::write(&session, [0; 200]).unwrap();
-    let warning = said(&mut net.command(&["kv", "put", "a", "1"]));
-    assert!(warning.contains("a new session replaces it"), "{warning}");
-    assert!(!said(&mut net.command(&["kv", "put", "a", "2"])).contains("warning"), "the file is whole again");
+    assert!(!said(&mut net.command(&["kv", "put", "a", "1"])).contains("warning"));
+    assert_ne!(std::fs::read(&session).unwrap(), [0; 200], "a new session replaces a damaged one");
     let warning = said(net.command(&["kv", "put", "a", "3"]).env("HOME", "/dev/null"));
     assert!(warning.contains("the next command cannot continue this session"), "{warning}");
     assert_eq!(std::fs::metadata(&state).unwrap().permissions().mode() & 0o777, 0o700);
@@ -82,4 +84,21 @@ fn a_restart_runs_the_program_that_was_built_meanwhile() {
     std::fs::remove_file(&program).unwrap();
     net.succeed(&["testnet", "restart", "0"]);
     until("the replica votes again", || net.status().0);
+}
+
+#[test]
+fn a_key_that_cannot_be_read_stops_the_reads_that_need_it() {
+    for (options, is_private) in [(&[][..], false), (&["--private"], true)] {
+        let place = Place::new();
+        let net = place.testnet(&[&["-n", "1", "--allow-crash-only"], options].concat());
+        let ledger = String::from_utf8(net.run(&["genesis", "hash"]).stdout).unwrap();
+        let listed =
+            net.run(&["--genesis", ledger.trim(), "-e", &net.api(0), "-k", "missing.pem", "kv", "list"]);
+        let said = String::from_utf8_lossy(&listed.stderr);
+        assert_eq!(
+            (listed.status.success(), said.contains("missing.pem")),
+            (!is_private, is_private),
+            "{said}"
+        );
+    }
 }

@@ -112,7 +112,7 @@ fn node_check_finds_what_would_stop_a_start_and_a_testnet_may_use_tls() {
     let tls = "[api]\ntls-cert = \"tls.pem\"\ntls-key = \"tls-key.pem\"";
     for (old, new, exit, found) in [
         ("[node]", "[node]", 0, ""),
-        ("[node]", "[node]\nname = \"eve\"", 0, "warn configuration"),
+        ("[peer]", "[peer]\naddresses = { eve = \"127.0.0.1:1\" }", 0, "warn configuration"),
         ("[node]", "[node]\ngenesis = \"none\"", 1, "fail genesis, skip keys"),
         ("[node]", "[node]\nkeys = \"none\"", 8, "fail keys, skip data directory"),
         ("[node]", "[node]\ndir = \"none\"", 9, "fail data directory"),

@@ -55,19 +55,13 @@ impl Cli {
                 .map_err(|_| help::with_groups(name_variable(error), Self::parser(), &arguments))
         })?;
         let mut cli = Self::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
-        cli.warnings = unused::warnings(&matches);
         if cli.global.output == Format::Csv {
             cli.refusal = tables::why_no_csv(&matches);
         }
-        match outputs::check(&matches).and_then(|()| slips::check(&command, &matches, &arguments)) {
-            Ok(warnings) => cli.warnings.extend(warnings),
-            Err(failure) => cli.refusal = Some(failure),
-        }
-        if let [Some(first), Some(second)] = ENDPOINTS.map(value_of)
-            && first != second
-        {
-            cli.warnings.push(format!("{} has no effect, because {} is set", ENDPOINTS[1], ENDPOINTS[0]));
-        }
+        let checked = unused::check(&matches)
+            .and_then(|()| outputs::check(&matches))
+            .and_then(|()| slips::check(&command, &matches, &arguments));
+        cli.refusal = checked.err().or(cli.refusal.take());
         let global = &mut cli.global;
         let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
         global.has_passphrase_option = is_typed("passphrase_file");
@@ -129,12 +123,21 @@ fn of_options(command: &Command, found: &mut Vec<String>) {
     }
 }
 
-/// Returns a warning for each environment variable that looks misspelt. A variable looks misspelt
-/// if its name is unknown to this program but resembles a known name.
-pub(crate) fn misspelt_variables() -> Vec<String> {
+/// Returns a warning for each environment variable that looks meant for this program, but is not read: its
+/// name only resembles a known one, or another variable overrides it.
+pub(crate) fn ignored_variables() -> Vec<String> {
     // Do not decode the values: another program's variable may not be valid UTF-8.
     let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
-    misspelt(set.filter_map(|(name, _)| name.into_string().ok()))
+    let mut found = misspelt(set.filter_map(|(name, _)| name.into_string().ok()));
+    if let [Some(first), Some(second)] = ENDPOINTS.map(value_of)
+        && first != second
+    {
+        found.push(format!(
+            "the environment variable {} is ignored, because {} is set",
+            ENDPOINTS[1], ENDPOINTS[0]
+        ));
+    }
+    found
 }
 
 fn misspelt(names: impl Iterator<Item = String>) -> Vec<String> {

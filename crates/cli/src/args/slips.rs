@@ -11,26 +11,28 @@ use std::ffi::OsString;
 
 /// How the help calls a text that names something. Keys, topics and values are bytes, not text.
 const NAMES: [&str; 6] = ["NAME", "CLIENT", "OPERATOR", "READER", "ROLE", "ID"];
-/// The commands that only warn, since the ledger allows their empty NAME: as that of a lock, or of its own rules.
-const MAY_BE_EMPTY: [&str; 4] = ["lock", "elect", "lease", "rules"];
 /// The options that keep something out of the ledger. No command may go on without them.
-pub(super) const PROTECTIVE: [&str; 4] = ["for", "detached", "dry-run", "check"];
+const PROTECTIVE: [&str; 4] = ["for", "detached", "dry-run", "check"];
 
-/// Refuses the slips that could do lasting harm, and returns a warning for each other one. `parser` has
-/// made `matches` from `arguments`.
-pub(super) fn check(parser: &Command, matches: &ArgMatches, arguments: &[OsString]) -> Result<Vec<String>> {
+/// Refuses such slips. `parser` has made `matches` from `arguments`.
+pub(super) fn check(parser: &Command, matches: &ArgMatches, arguments: &[OsString]) -> Result {
     let (path, own) = command_of(matches);
-    let command = path.split(' ').try_fold(parser, |command, name| command.find_subcommand(name));
-    let may_be_empty = path.split(' ').any(|name| MAY_BE_EMPTY.contains(&name));
-    let mut warnings = Vec::new();
-    for arg in command.into_iter().flat_map(Command::get_arguments) {
-        match check_name(arg, own) {
-            Err(failure) if may_be_empty => warnings.push(failure.sentence()),
-            checked => checked?,
+    let Some(command) = path.split(' ').try_fold(parser, |command, name| command.find_subcommand(name))
+    else {
+        return Ok(());
+    };
+    let is_option = |name: &str| {
+        let is_named = |arg: &Arg| arg.get_long() == Some(name) || name.chars().eq(arg.get_short());
+        PROTECTIVE.contains(&name) || command.get_arguments().chain(parser.get_arguments()).any(is_named)
+    };
+    for arg in command.get_arguments() {
+        // An SDK can take a lease with an empty name, and the commands must be able to show and end it.
+        if !path.split(' ').any(|name| name == "lease") {
+            check_name(arg, own)?;
         }
-        warnings.extend(swallowed(arg, own, arguments)?);
+        check_not_swallowed(arg, own, arguments, is_option)?;
     }
-    Ok(warnings)
+    Ok(())
 }
 
 fn check_name(arg: &Arg, own: &ArgMatches) -> Result {
@@ -45,21 +47,23 @@ fn check_name(arg: &Arg, own: &ArgMatches) -> Result {
 }
 
 /// An option whose value may begin with a hyphen takes any next word, even another option.
-fn swallowed(arg: &Arg, own: &ArgMatches, arguments: &[OsString]) -> Result<Option<String>> {
-    let Some(long) = arg.get_long().filter(|_| arg.is_allow_hyphen_values_set()) else { return Ok(None) };
+fn check_not_swallowed(
+    arg: &Arg,
+    own: &ArgMatches,
+    arguments: &[OsString],
+    is_option: impl Fn(&str) -> bool,
+) -> Result {
+    let Some(long) = arg.get_long().filter(|_| arg.is_allow_hyphen_values_set()) else { return Ok(()) };
     let option = format!("--{long}");
     for value in own.get_raw(arg.get_id().as_str()).into_iter().flatten() {
         let is_next_word = arguments.windows(2).any(|pair| pair[0] == option.as_str() && pair[1] == value);
-        let Some(name) = option_name(value).filter(|_| is_next_word) else { continue };
-        let what = format!("{} is taken as the value of {option}", value.display());
-        let if_meant = format!("if that is meant, write {option}={}", value.display());
-        if !PROTECTIVE.contains(&name) {
-            return Ok(Some(format!("{what}; {if_meant}")));
+        if is_next_word && option_name(value).is_some_and(&is_option) {
+            let value = value.display();
+            return Err(Failure::new(ErrorCode::Usage)
+                .what(format!("{value} is taken as the value of {option}, so nothing was sent"))
+                .why("perhaps the value came from a variable that is not set")
+                .fix(format!("give the value; or, if that is meant, write {option}={value}")));
         }
-        return Err(Failure::new(ErrorCode::Usage)
-            .what(format!("{what}, so nothing was sent"))
-            .why("perhaps the value came from a variable that is not set")
-            .fix(format!("give the value; or, {if_meant}")));
     }
-    Ok(None)
+    Ok(())
 }

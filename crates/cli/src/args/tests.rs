@@ -1,7 +1,7 @@
 //! Tries slips on every command of the tree.
 
-use super::slips::{self, PROTECTIVE};
-use super::unused::{command_of, warnings};
+use super::slips;
+use super::unused::command_of;
 use crate::args::Cli;
 use clap::builder::Resettable;
 use clap::parser::ValueSource;
@@ -66,25 +66,23 @@ fn read(line: &str) -> Result<Cli, clap::Error> {
 }
 
 #[test]
-fn an_option_without_what_it_requires_is_refused_or_named() {
-    let (mut parser, mut waived) = (lenient(Cli::command(), |arg| arg), 0);
+fn an_option_without_what_it_requires_is_refused() {
+    let (mut parser, mut tried, mut waived) = (lenient(Cli::command(), |arg| arg), 0, Vec::new());
     for (path, all) in commands(&parser, &[]) {
         for (arg, beside) in all.iter().flat_map(|arg| all.iter().map(move |beside| (arg, beside))) {
             for required in requirements(arg) {
+                tried += 1;
                 let line = line(&path, &all, &[arg, beside], "x");
                 let Ok(matches) = parser.try_get_matches_from_mut(&line) else { continue };
-                if command_of(&matches).1.value_source(&required) == Some(ValueSource::CommandLine) {
-                    continue;
+                if command_of(&matches).1.value_source(&required) != Some(ValueSource::CommandLine) {
+                    waived.push(line);
                 }
-                let long = arg.get_long().unwrap_or_default();
-                assert!(!PROTECTIVE.contains(&long), "{line:?} must be refused");
-                let warning = format!("--{long} has no effect without --{required}");
-                assert!(warnings(&matches).contains(&warning), "{line:?} lacks {required} in silence");
-                waived += 1;
             }
         }
     }
-    assert!(waived > 0, "the walk finds no requirements");
+    assert!(tried > 0, "the walk finds no requirements");
+    // clap waives a requirement that conflicts with a given argument.
+    assert!(waived.is_empty(), "declare that these options conflict: {waived:?}");
 }
 
 #[test]
@@ -95,7 +93,7 @@ fn an_empty_name_is_refused() {
             let help = arg.get_help().map(ToString::to_string).unwrap_or_default().to_lowercase();
             let is_name =
                 ["name of", "name or key", "client's name"].iter().any(|words| help.contains(words));
-            if is_name && !help.contains("of the lock") {
+            if is_name && !path.iter().any(|name| name == "lease") {
                 let line = line(&path, &all, &[arg], "");
                 let matches = parser.try_get_matches_from_mut(&line).unwrap();
                 assert!(slips::check(&parser, &matches, &line).is_err(), "{line:?}");
@@ -111,10 +109,10 @@ fn an_empty_name_is_refused() {
     for line in ["kv put k ", "kv delete ", "kv cas k v --expect=", "kv list ", "history "] {
         assert!(read(line).unwrap().refusal.is_none(), "{line}");
     }
-    for line in ["lease show ", "rules raise --app="] {
-        let cli = read(line).unwrap();
-        assert!(cli.refusal.is_none() && cli.warnings.len() == 1, "{line}");
+    for line in ["lock  -- true", "elect  -- true", "rules raise --app="] {
+        assert!(read(line).unwrap().refusal.is_some(), "{line}");
     }
+    assert!(read("lease show ").unwrap().refusal.is_none());
 }
 
 #[test]
@@ -123,12 +121,17 @@ fn no_option_swallows_another_in_silence() {
     for (path, all) in commands(&parser, &[]) {
         let open = all.iter().filter(|arg| arg.is_allow_hyphen_values_set()).filter_map(Arg::get_long);
         for long in open {
-            for (next, is_refused) in [("--for=bob", true), ("--dry-run", true), ("--ttl=1s", false)] {
+            for (next, is_refused) in [
+                ("--for=bob", true),
+                ("--dry-run", true),
+                ("--timeout=1s", true),
+                ("-q", true),
+                ("-text", false),
+            ] {
                 let words = path.iter().cloned().chain([format!("--{long}"), next.to_owned()]);
                 let line = Vec::from_iter(words.map(OsString::from));
                 let matches = parser.try_get_matches_from_mut(&line).unwrap();
-                let found = slips::check(&parser, &matches, &line).ok().map(|warnings| warnings.len());
-                assert_eq!(found, (!is_refused).then_some(1), "{line:?}");
+                assert_eq!(slips::check(&parser, &matches, &line).is_err(), is_refused, "{line:?}");
                 taken += 1;
             }
         }
@@ -136,8 +139,7 @@ fn no_option_swallows_another_in_silence() {
     assert!(taken > 0, "the walk finds no such option");
     assert!(read("tx submit --payload --dry-run").unwrap().refusal.is_some());
     for line in ["kv cas k v --expect=--for=bob", "kv cas k v --expect -5"] {
-        let cli = read(line).unwrap();
-        assert!(cli.refusal.is_none() && cli.warnings.is_empty(), "{line}");
+        assert!(read(line).unwrap().refusal.is_none(), "{line}");
     }
 }
 

@@ -104,12 +104,9 @@ fn retention_takes_only_whole_days() {
 }
 
 #[test]
-fn a_setting_without_effect_is_named() {
-    let unused = |text: &str| load(text, &[]).expect("good").unused_settings("alice").join("\n");
-    assert_eq!(unused("[node]\nname = \"alice\"\n[api]\naccess-log = \"log\"\naccess-log-mib = 1"), "");
-    assert!(unused("[node]\nname = \"eve\"").starts_with("node.name is \"eve\", which has no effect"));
-    assert!(unused("[api]\naccess-log-mib = 1").starts_with("api.access-log-mib has no effect"));
-    assert!(unused("[storage]\nblock-file-mib = 5000").starts_with("storage.block-file-mib has no effect"));
+fn the_size_of_the_access_log_needs_its_file() {
+    assert!(load("[api]\naccess-log = \"log\"\naccess-log-mib = 1", &[]).is_ok());
+    assert!(matches!(load("[api]\naccess-log-mib = 1", &[]), Err(ConfigError::NoAccessLog)));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use quorate_crypto::{Ed25519Signer, KeyError, Signer, public_key_to_text};
 use quorate_custody::{Reference, SigningKey};
 use quorate_proof::AccessToken;
 use quorate_system::wall_ms;
-use quorate_types::time::millis;
+use quorate_types::{ErrorCode, time::millis};
 use serde::{Deserialize, Serialize};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -146,7 +146,10 @@ pub(crate) fn run(context: &Context, command: &Key) -> Result {
         }
         Key::New { out, role, name, agent } => {
             if name.is_some() {
-                context.output.note("warning: --name has no effect: only the keys of a replica have a name");
+                return Err(Failure::new(ErrorCode::Usage)
+                    .what("--name would have no effect, so no key was made")
+                    .why("only the keys of a replica have a name; a client or an operator gets its name when it is added")
+                    .fix("leave --name out, or add: --role replica"));
             }
             let public =
                 public_key_to_text(&new_or_referred(context, out, agent.reference(context)?)?.public_key());

@@ -78,7 +78,7 @@ pub(crate) enum Command {
     )]
     Rotate {
         /// File that `member request --rotate` wrote on the member's machine
-        #[arg(conflicts_with_all = ["dir", "agent"])]
+        #[arg(conflicts_with_all = ["dir", "agent", "label", "max_bytes"])]
         request: Option<PathBuf>,
         #[command(flatten)]
         file: NodeFile,

@@ -128,10 +128,6 @@ pub(crate) fn init(context: &Context, file: &NodeFile, join: bool) -> Result {
     let dir = config.node.dir.display().to_string();
     let document = NODE_INIT.of(&Initialised { dir: dir.clone(), store: store.to_string() });
     context.output.data(&document, || format!("created {dir}"));
-    let name = quorate_node::store_at(&config.node.dir).map(|store| store.node).unwrap_or_default();
-    for unused in config.unused_settings(&name) {
-        context.output.note(format!("warning: {unused}"));
-    }
     Ok(())
 }
 

@@ -157,8 +157,7 @@ fn member(checks: &mut Checks, config: &FileConfig, first: TrustRoot) -> Option<
     checks
         .warn("data directory", LedgerFiles::find(dir).map(|files| files.lacks(&trust)).unwrap_or_default());
     let name = seat.map(|seat| &seat.member.name).or(store.as_ref().map(|store| &store.node))?;
-    checks
-        .warn("configuration", config.unused_settings(name).into_iter().chain(unknown_peer(config, &trust)));
+    checks.warn("configuration", unknown_peer(config, &trust));
     let founder = trust.genesis().members.iter().find(|member| member.name == *name);
     [seat.map(|seat| &seat.api), founder.map(|member| &member.api)]
         .into_iter()
