@@ -194,7 +194,9 @@ def test_a_member_rotates_within_its_agent_and_leaves_it_only_on_request(members
         devices[2].refuses = True
         ledger.run("testnet", "kill", "0")
         ledger.run("kv", "put", "needs", "node2")
-        assert "will be secrets in files" in said(ledger, "testnet reopen --yes").stderr
+        refused = said(ledger, "testnet reopen --yes")
+        assert refused.returncode == 1 and "would be secrets in files" in refused.stderr, refused
+        assert not list(ledger.folder.glob("node?/data/SEALED"))
 
 
 def test_a_genesis_for_slow_signers_has_a_member_whose_vote_key_is_in_an_agent(members, tmp_path):

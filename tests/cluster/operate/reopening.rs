@@ -5,6 +5,7 @@ mod interrupted;
 mod lost_quorum;
 pub(crate) mod page;
 pub(crate) mod past;
+mod safeguards;
 mod step_by_step;
 mod testnets;
 

@@ -191,7 +191,7 @@ fn plan(context: &Context, sources: &[PathBuf], members: &[String], out: &Path, 
         members.iter().map(|text| members::from_file(text, &old, &choices)).collect::<Result<Vec<_>>>()?;
     let scratch = std::env::temp_dir();
     let ending = Ending::find(&context.output, &old, &choices, (Stage::Sealed(None), &scratch))?;
-    stopped::check_stopped(context, &ending)?;
+    stopped::check_stopped(context, &ending, options)?;
     let rivals = asking::rivals(context, &ending, (&members, None), options.again)?;
     let successor = ending.first_successor((members, now()), &rivals, refuse_slips)?;
     let report = Report::new(context, &ending, &successor, &rivals)?.accepted(context, options)?;
@@ -236,7 +236,7 @@ fn sign(
     let stage = Stage::Sealed(Some(plan.opening.ledger));
     let scratch = std::env::temp_dir();
     let ending = Ending::find(&context.output, &old, &choices, (stage, &scratch))?;
-    stopped::check_stopped(context, &ending)?;
+    stopped::check_stopped(context, &ending, options)?;
     let rivals = asking::rivals(context, &ending, (&[], Some(plan.opening.ledger)), options.again)?;
     let successor = ending.confirm((&plan, now()), &rivals, refuse_slips)?;
     let report = Report::new(context, &ending, &successor, &rivals)?.accepted(context, options)?;

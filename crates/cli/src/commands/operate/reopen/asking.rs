@@ -28,7 +28,7 @@ fn statuses(
     new: &[GenesisMember],
 ) -> Result<Vec<(String, v1::Status)>> {
     let context = stopped::asking(context, ending, &[&members::last(ending)[..], new].concat());
-    // `check_stopped` warns if the files for TLS cannot be used.
+    // If the files for TLS cannot be used, `check_stopped` fails for any server that they would reach.
     let builder = &context.with_tls(Client::builder()).unwrap_or_else(|_| Client::builder());
     let addresses = BTreeSet::from_iter(context.global.endpoint.clone());
     let ask =

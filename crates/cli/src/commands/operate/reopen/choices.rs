@@ -21,6 +21,10 @@ pub(crate) struct Options {
     /// Use the parts of damaged sources that verify. Such a source cannot show that nothing is lost
     #[arg(long)]
     pub(super) accept_damage: bool,
+    /// Go on although a server at an old member's address does not say whether it votes. If a quorum does,
+    /// two ledgers grant the same locks
+    #[arg(long)]
+    pub(super) assume_stopped: bool,
     /// Replace all operators by this one, and by those of further --operator options. More than half
     /// of them must then approve a change
     #[arg(long = "operator", value_name = "[NAME=]KEY")]

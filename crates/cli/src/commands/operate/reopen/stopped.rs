@@ -1,15 +1,23 @@
 //! Asks the old members whether they still vote. A seal cannot show that, since it may be on a copy.
 
+use super::choices::Options;
 use super::members;
 use crate::context::Context;
 use crate::diagnosis::quorum::Voters;
-use crate::diagnosis::survey::Survey;
+use crate::diagnosis::survey::{Report, Survey};
 use crate::failure::{Failure, Result};
-use crate::names::words;
+use crate::names::{word, words};
 use crate::options::KeyUse;
 use crate::reopen::Ending;
 use crate::runtime::online;
-use quorate_types::{ErrorCode, GenesisMember};
+use futures_util::future::join_all;
+use quorate_client::{Client, GatewayError, Reason};
+use quorate_types::{ErrorCode, GenesisMember, LedgerId};
+use std::time::Duration;
+use tokio::net::TcpStream;
+
+/// How long a machine may take to accept a connection, before it counts as switched off.
+const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 
 /// A context that asks `members` about the old ledger, unless the user has named other gateways.
 pub(super) fn asking(context: &Context, ending: &Ending<'_>, members: &[GenesisMember]) -> Context {
@@ -30,26 +38,18 @@ pub(super) fn asking(context: &Context, ending: &Ending<'_>, members: &[GenesisM
     context
 }
 
-/// Fails if a quorum of the old members still votes. Two ledgers would then grant the same locks.
-pub(super) fn check_stopped(context: &Context, ending: &Ending<'_>) -> Result {
+/// Fails if a quorum of the old members still votes, or may do so unseen. Two ledgers would then grant the
+/// same locks.
+pub(super) fn check_stopped(context: &Context, ending: &Ending<'_>, options: &Options) -> Result {
     if ending.choices.clone.is_some() {
         return Ok(());
     }
     let (old, context) = (ending.old, asking(context, ending, &members::last(ending)));
-    let unseen = |why: &str| {
-        context.output.note(format!(
-            "warning: cannot tell whether old members still vote ({why}); make sure that they are stopped"
-        ));
-    };
     online(async {
         let survey = match Survey::take(&context).await {
             Ok(survey) => survey,
-            Err(failure) => {
-                if !failure.is_silence() && failure.code != ErrorCode::WrongLedger {
-                    unseen(&failure.sentence());
-                }
-                return Ok(());
-            }
+            Err(failure) if failure.is_silence() || options.assume_stopped => return Ok(()),
+            Err(failure) => return check_seen(&context, old.trust.ledger(), Some(failure)).await,
         };
         let trust = survey.client.trust();
         // The new nodes may run at the old addresses already.
@@ -64,10 +64,10 @@ pub(super) fn check_stopped(context: &Context, ending: &Ending<'_>) -> Result {
             }
         };
         if !is_alive {
-            survey.reports.iter().filter(|report| report.is_refused()).for_each(|report| {
-                unseen(&format!("{} turns this command away", report.subject()));
-            });
-            return Ok(());
+            if options.assume_stopped || !survey.reports.iter().any(Report::is_refused) {
+                return Ok(());
+            }
+            return check_seen(&context, old.trust.ledger(), None).await;
         }
         Err(Failure::new(ErrorCode::StoreLocked)
             .what("a quorum of the old members still votes")
@@ -80,4 +80,45 @@ pub(super) fn check_stopped(context: &Context, ending: &Ending<'_>) -> Result {
             )
             .fix("to reopen all the same, stop the nodes, and seal their own directories, not only copies"))
     })
+}
+
+/// Fails if a server at one of the addresses may be a node of the ledger `old` that the survey has not
+/// counted. `failed` says why there is no survey at all.
+async fn check_seen(context: &Context, old: LedgerId, failed: Option<Failure>) -> Result {
+    let (builder, failed) = (context.with_tls(Client::builder()), failed.map(|failure| failure.sentence()));
+    let doubt = async |address: &String| {
+        let answer = match &builder {
+            Ok(builder) => builder.status_of(address).await,
+            Err(failure) => Err(GatewayError::from(failure.sentence())),
+        };
+        let why = match answer {
+            Ok(status) => failed.clone().filter(|_| status.ledger_id == old.0 && !status.sealed)?,
+            Err(why) if why.is_silence() || why.has_reason(Reason::WaitsToJoin) => return None,
+            // Without a trusted certificate, the client does not even try an address.
+            Err(why) => is_listening(address).await.then_some(why.message)?,
+        };
+        Some(format!("{}: {why}", word(address)))
+    };
+    let doubts =
+        Vec::from_iter(join_all(context.global.endpoint.iter().map(doubt)).await.into_iter().flatten());
+    if doubts.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(ErrorCode::StoreLocked)
+        .what("old members may still vote")
+        .why(format!("something listens at their addresses, but gives no status; {}", doubts.join("; ")))
+        .fix("stop the old nodes, or let this command ask them: --tls-trust FILE, and if they demand it --tls-identity FILE")
+        .fix("if you know that no old node runs there, add: --assume-stopped"))
+}
+
+async fn is_listening(address: &str) -> bool {
+    let (scheme, rest) = address.split_once("://").unwrap_or(("http", address));
+    let host = rest.split('/').next().unwrap_or(rest);
+    let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let place = if has_port {
+        host.to_owned()
+    } else {
+        format!("{host}:{}", if scheme == "https" { 443 } else { 80 })
+    };
+    matches!(tokio::time::timeout(CONNECT_LIMIT, TcpStream::connect(place)).await, Ok(Ok(_)))
 }

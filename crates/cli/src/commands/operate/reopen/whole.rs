@@ -180,10 +180,13 @@ impl Whole<'_> {
         if passphrase.as_ref().is_some_and(|words| words.is_empty()) {
             return Err(KeyError::EmptyPassphrase(self.out.display().to_string()).into());
         }
+        if choices.clone.is_none() {
+            check_protection(old, passphrase.is_some())?;
+        }
         let ending = Ending::find(&context.output, old, choices, (Stage::Preview, &scratch))?;
         let last = members::last(&ending);
         if !self.is_testnet {
-            check_stopped(context, &ending)?;
+            check_stopped(context, &ending, self.options)?;
         }
         let mut members = if asked.is_empty() { members::by_default(&ending) } else { asked };
         let mut keys = Vec::new();
@@ -200,7 +203,11 @@ impl Whole<'_> {
         let successor = ending.first_successor((members, now()), &rivals, refuse_slips)?;
         let report = Report::new(context, &ending, &successor, &rivals)?.accepted(context, self.options)?;
         report.show(context);
-        self.warn(context, old, choices);
+        if choices.clone.is_some() && self.members.is_empty() {
+            context
+                .output
+                .note("warning: the clone has the original's addresses; for others: --member NAME@HOST:PORT");
+        }
         let stores = stores(&ending);
         stores.iter().try_for_each(|data| check_sealable(data))?;
         if choices.clone.is_none() && !self.yes {
@@ -232,29 +239,6 @@ impl Whole<'_> {
         Ok((plan, rivals))
     }
 
-    fn warn(&self, context: &Context, old: &Old, choices: &Choices) {
-        let mut configs = old.places.iter().filter_map(|place| place.config.as_ref());
-        if context.global.passphrase_file.is_none()
-            && configs.any(|config| config.node.key_passphrase_file.is_some())
-        {
-            context
-                .output
-                .note("warning: the old keys are encrypted; to encrypt the new ones: --passphrase-file FILE");
-        }
-        let vote = |config: &FileConfig| SigningKey::read_file(&config.node.keys.join(KEYS[0]), None).ok();
-        if old.places.iter().filter_map(|place| vote(place.config.as_ref()?)).any(|key| !key.is_in_memory()) {
-            context.output.loud().note(
-                "warning: an old vote key is behind an agent, but the new ones will be secrets in files. To avoid \
-                 that, use quorate reopen plan with the members of: quorate key new --role replica --agent SOCKET",
-            );
-        }
-        if choices.clone.is_some() && self.members.is_empty() {
-            context
-                .output
-                .note("warning: the clone has the original's addresses; for others: --member NAME@HOST:PORT");
-        }
-    }
-
     /// The old ledger has accepted any name, but not every name suits a directory.
     fn directory_of(&self, member: &GenesisMember) -> Result<PathBuf> {
         let name = member.name.as_str();
@@ -282,6 +266,35 @@ impl Whole<'_> {
         ];
         seal.into_iter().chain(certificates).chain(rest).collect()
     }
+}
+
+/// Fails if the new keys would be less protected than the old ones are, as far as the sources show these.
+fn check_protection(old: &Old, has_passphrase: bool) -> Result {
+    for config in old.places.iter().filter_map(|place| place.config.as_ref()) {
+        let (folder, keys) = (typed(&config.node.keys), KEYS.map(|name| config.node.keys.join(name)));
+        let keys = keys.map(|file| SigningKey::read_file(&file, None));
+        if keys[0].as_ref().is_ok_and(|vote| !vote.is_in_memory()) {
+            return Err(Failure::input(
+                "the new vote keys would be secrets in files, so nothing was sealed",
+                format!("the old vote key in {folder} is behind an agent"),
+            )
+            .only_fix(
+                "make each member's keys: quorate key new --role replica --agent SOCKET --label LABEL --out DIR; \
+                 if the device is lost, leave out --agent and --label",
+            )
+            .fix("then reopen in steps, with seal, plan and sign: see docs/operate/disaster.md"));
+        }
+        let is_encrypted = config.node.key_passphrase_file.is_some()
+            || keys.iter().any(|key| matches!(key, Err(KeyError::Encrypted(_))));
+        if is_encrypted && !has_passphrase {
+            return Err(Failure::input(
+                "the new keys would not be encrypted, so nothing was sealed",
+                format!("the old keys in {folder} have a passphrase"),
+            )
+            .only_fix("name a file with a passphrase for the new keys, the old one or any other: --passphrase-file FILE"));
+        }
+    }
+    Ok(())
 }
 
 /// The sources that the command seals.
