@@ -26,6 +26,8 @@ pub use exchange::{Row, RowKey, Summary, fetch};
 
 /// The name of the file, in a data directory or a backup.
 pub const NAME: &str = "reopened.redb";
+/// With this file in the data directory, an operator accepts that the missing or damaged entries are lost.
+pub const GIVEN_UP: &str = "reopened.lost";
 /// The name of the file until it is complete.
 const DRAFT: &str = "reopened.redb.new";
 

@@ -135,8 +135,9 @@ fn d10_an_older_backup_shows_a_lost_end_as_far_as_its_files_can() {
     let place = Place::new();
     let net = place.unpacked("backups", "242e14db");
     cut(&net);
-    let warnings = json(&net, "backup verify backup")["warnings"].to_string();
-    assert!(warnings.contains("ends at block 21, but its index names block 22"), "{warnings}");
+    let why = net.fail(&words("backup verify backup"), 6)["why"].to_string();
+    assert!(why.contains("ends at block 21, but its index names block 22"), "{why}");
+    assert_eq!(ends(&net, "backup", "node0"), [Some(21), None, Some(21), None]);
 }
 
 #[test]
@@ -227,7 +228,7 @@ fn a_backup_waits_for_the_blocks_that_its_node_wants() {
     assert!(waiting.0.wait().unwrap().success());
     assert_eq!(json(&net, "backup verify new --replay")["warnings"], json!([]));
     json(&net, "backup create early --dir node0");
-    let late = warnings("backup create late --dir node0");
+    let late = net.fail(&words("backup create late --dir node0"), 1).to_string();
     assert!(late.contains(&lacks) && late.contains("create a new backup"), "{late}");
     drop(node);
 }

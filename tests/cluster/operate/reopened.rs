@@ -141,17 +141,23 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
         let lacking = String::from_utf8_lossy(&why.stdout).matches("it has 0, and node1 offers 2").count();
         why.status.code() == Some(10) && lacking == 3
     });
-    let checks: [&[&str]; 4] = [
-        &["verify", "new/node3"],
-        &["node", "check", "--dir", "new/node3"],
-        &["backup", "create", "short", "--dir", "new/node3"],
-        &["backup", "verify", "short"],
-    ];
+    let short = refused(&["backup", "create", "short", "--dir", "new/node3"]);
+    assert!(
+        short.contains("topic entries from before the reopening") && short.contains("reopened.lost"),
+        "{short}"
+    );
+    let checks: [&[&str]; 3] =
+        [&["verify", "new/node3"], &["node", "check", "--dir", "new/node3"], &["backup", "verify", "short"]];
     for check in checks {
         assert!(new(check).to_string().contains("topic entries from before the reopening"), "{check:?}");
     }
     std::fs::write(file("new/node0/data").with_extension("lost"), "").unwrap();
     assert!(!status(&net.api(0))["alarms"].to_string().contains("topic entries"));
+    assert!(
+        new(&["backup", "create", "final", "--dir", "new/node0"])["warnings"]
+            .to_string()
+            .contains("given them up")
+    );
     until("the loss is final", || get(&net.api(0), "/v1/topics/t").contains("it has the entries from 2 on"));
     assert!(get(&net.api(3), "/v1/topics/t").contains("Q0503"));
     let (lacking, holding) = (net.api(3), net.api(1));

@@ -18,8 +18,6 @@ use std::sync::{Arc, Mutex, OnceLock};
 const OLD_ENTRIES_DAMAGED: &str = "it cannot read the topic entries from before the reopening";
 /// How the alarm about a missing or incomplete `reopened.redb` begins.
 const OLD_ENTRIES_MISSING: &str = "it lacks topic entries from before the reopening";
-/// With this file in the data directory, an operator accepts that the missing or damaged entries are lost.
-const GIVEN_UP: &str = "reopened.lost";
 
 /// Changes whenever the file does: its inode, size and time of change. `None` without a file.
 pub(crate) type Version = Option<(u64, u64, i64, i64)>;
@@ -160,7 +158,7 @@ impl Inherited {
 
     /// If the operator has accepted the loss, replaces a damaged file by its intact entries.
     pub(crate) fn give_up_damaged_entries(&self) -> io::Result<()> {
-        let (found, mark) = (self.look(), self.data.join(GIVEN_UP));
+        let (found, mark) = (self.look(), self.data.join(reopened::GIVEN_UP));
         let Some(file) = found.file.filter(|_| found.fault.is_some() && mark.exists()) else { return Ok(()) };
         reopened::fetch(self.place(), &Summary::empty(file.predecessor()), |_| Ok(Vec::new()))?;
         std::fs::remove_file(mark)
@@ -187,7 +185,7 @@ impl Inherited {
             (None, _) if self.is_reopened() => format!("{NAME} is missing, and no peer has offered it"),
             _ => return None,
         };
-        (!self.data.join(GIVEN_UP).exists())
+        (!self.data.join(reopened::GIVEN_UP).exists())
             .then(|| Alarm::new(alarm::OLD_ENTRIES_MISSING, format!("{OLD_ENTRIES_MISSING}: {lack}")))
     }
 

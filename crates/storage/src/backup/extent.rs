@@ -119,7 +119,7 @@ impl Expected {
     }
 
     /// Whether a run has left a record.
-    pub(crate) fn is_recorded(&self) -> bool {
+    pub fn is_recorded(&self) -> bool {
         self.record.is_some()
     }
 

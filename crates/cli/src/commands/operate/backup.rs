@@ -8,6 +8,7 @@ use crate::backup::{self, Copying, Report, check_state};
 use crate::commands::operate::reopened_stores::{check_not_sealed, check_not_unfinished, check_replaceable};
 use crate::commands::operate::verify::{self, Verify};
 use crate::context::{Context, load_config, read_genesis};
+use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::ledger_files::LedgerFiles;
 use crate::options::NodeFile;
@@ -83,7 +84,8 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     let near = Near { context, config: &config };
     let report =
         backup::create((&files, trust.clone()), out, (&near, context.global.timeout), &mut show).await?;
-    let (Report { height, new, newest, .. }, warnings) = (&report, warnings(&report, (&files, &trust)));
+    let (Report { height, new, newest, .. }, warnings) =
+        (&report, check_whole(&report, (&files, &trust), out)?);
     let missing = newest.get().saturating_sub(height.get());
     let document = BACKUP_CREATE.of(&BackedUp {
         backup: out.display().to_string(),
@@ -112,31 +114,46 @@ pub(crate) async fn create(context: &Context, out: &Path, file: &NodeFile) -> Re
     Ok(())
 }
 
-/// Says what the backup lacks, unless the retention of the node in `files` does without it too.
-fn warnings(report: &Report, (files, trust): (&LedgerFiles, &TrustRoot)) -> Vec<String> {
-    let entries = report.lacks_old_entries.then(|| {
-        format!(
-            "the backup lacks the topic entries from before the reopening, because this node has no {}. To \
-             add them, run this command again later, or for another member",
-            reopened::NAME
-        )
-    });
-    let (first, of_node) =
-        (report.first, files.base(trust).ok().flatten().map_or(Seq::new(1), |base| base.first()));
-    let unwanted = (first > Seq::new(1) && of_node <= first).then(|| files.unwanted(trust).ok()).flatten();
-    let why = match unwanted.map(|unwanted| unwanted.absence(first.previous())) {
-        Some(Absence::OnItsWay) => {
-            Some("The node keeps such blocks, but no run adds them: create a new backup in another directory")
-        }
-        Some(Absence::GivenUp) if report.had < first => {
-            Some("The node's operator has given them up, so keep your older backups")
-        }
-        _ => None,
+/// Fails if the backup in `out` lacks something that the node in `files` keeps or wants. Otherwise says what it
+/// lacks because the node's operator has given that up.
+fn check_whole(
+    report: &Report,
+    (files, trust): (&LedgerFiles, &TrustRoot),
+    out: &Path,
+) -> Result<Vec<String>> {
+    let first = report.first;
+    let incomplete = |code| {
+        let (out, height) = (out.display(), report.height);
+        Failure::new(code).what(format!("{out} has the blocks {first} to {height}, but is incomplete"))
     };
-    let blocks = why.map(|why| {
-        format!("the backup lacks the blocks below {first}, with their receipts and topic entries. {why}")
-    });
-    entries.into_iter().chain(blocks).collect()
+    let mut given_up = Vec::new();
+    if report.lacks_old_entries {
+        let lack = "the backup lacks the topic entries from before the reopening";
+        if !files.data.join(reopened::GIVEN_UP).exists() {
+            return Err(incomplete(ErrorCode::NotReady)
+                .why(format!("{lack}, because this node has no {}", reopened::NAME))
+                .fix("run this command again once the node has fetched it, or for another member")
+                .fix(format!(
+                    "if no copy is left, give the entries up: touch {}",
+                    shell_word(files.data.join(reopened::GIVEN_UP).as_os_str().as_encoded_bytes())
+                )));
+        }
+        given_up.extend((report.had < first).then(|| lack.to_owned()));
+    }
+    let of_node = files.base(trust).ok().flatten().map_or(Seq::new(1), |base| base.first());
+    let unwanted = (first > Seq::new(1) && of_node <= first).then(|| files.unwanted(trust).ok()).flatten();
+    let lack = format!("the backup lacks the blocks below {first}, with their receipts and topic entries");
+    match unwanted.map(|unwanted| unwanted.absence(first.previous())) {
+        Some(Absence::OnItsWay) => {
+            return Err(incomplete(ErrorCode::BadInput)
+                .why(format!("{lack}. The node keeps such blocks, but no run adds them"))
+                .only_fix("create a new backup in another directory"));
+        }
+        Some(Absence::GivenUp) if report.had < first => given_up.push(lack),
+        _ => {}
+    }
+    let advice = |lack| format!("{lack}. The node's operator has given them up, so keep your older backups");
+    Ok(given_up.into_iter().map(advice).collect())
 }
 
 /// What is missing belongs to the result, so `--quiet` does not hide it.

@@ -13,9 +13,10 @@ use crate::schema::{Document, Hash, Schema};
 use clap::{Args, Subcommand};
 use quorate_crypto::public_key_to_text;
 use quorate_proof::TrustRoot;
-use quorate_storage::backup::is_backup;
+use quorate_storage::backup::{Expected, doubt_about_end, is_backup};
 use quorate_storage::blocks::Absence;
 use quorate_storage::reopened::NAME;
+use quorate_types::{ErrorCode, Seq};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -62,8 +63,24 @@ pub(crate) fn run(context: &Context, command: &Verify) -> Result {
     let trust = files.follow(context.trust()?)?;
     let started = Instant::now();
     let report = audit(context, &trust, &files, Options { replay: command.replay, jobs: command.jobs })?;
+    check_end(&files, &trust, Seq::new(report.certified))?;
     print(context, (&files, &trust), &report, started.elapsed());
     Ok(())
+}
+
+/// Fails for a backup whose index names blocks above `last`, unless a record shows that it has all the blocks of
+/// its last finished run.
+fn check_end(files: &LedgerFiles, trust: &TrustRoot, last: Seq) -> Result {
+    let Some(doubt) = doubt_about_end(&files.data, last) else { return Ok(()) };
+    let expected = Expected::read(&files.data, trust.ledger(), &files.scratch);
+    if expected.is_ok_and(|expected| expected.is_some_and(|expected| expected.is_recorded())) {
+        return Ok(());
+    }
+    Err(Failure::new(ErrorCode::LedgerInvalid)
+        .what("the backup is incomplete")
+        .why(doubt)
+        .fix("complete it from a node: quorate backup create BACKUP --dir DIR")
+        .fix("the blocks that it has are valid, so backup restore and reopen still take it"))
 }
 
 /// Audits the ledger in `files`, and shows the progress.
