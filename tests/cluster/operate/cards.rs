@@ -92,6 +92,13 @@ fn slips_are_refused_and_change_nothing() {
         assert!(said.contains(cause) && !said.contains(key.lines().nth(1).unwrap()), "{line}: {said}");
     }
     assert_eq!(read_to_string(place.path("a/vote.pem")).unwrap(), key);
+    let card = read_to_string(place.path("cards/a.toml")).unwrap();
+    for field in ["operator", "client", "vote", "transport", "vote_proof"] {
+        let field = format!("\n{field} = \"");
+        write(place.path("mailed.toml"), card.replace(&field, &format!("{field}x"))).unwrap();
+        let fix = place.fail(&words("setup trust mailed.toml"), 8)["fix"].to_string();
+        assert!(fix.contains("sent again") && !fix.contains("member.toml"), "{field}: {fix}");
+    }
 }
 
 #[test]

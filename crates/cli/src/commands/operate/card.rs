@@ -66,12 +66,16 @@ impl Card {
         if let Some(fault) = peer_fault(&file.address) {
             return Err(refused(format!("its address cannot be used: {fault}")));
         }
-        let named = |name: String, key: &str| match public_key(key) {
-            Ok(key) => Ok(NamedKey { name, key }),
-            Err(failure) => Err(refused(failure.headline().to_owned())),
+        let damaged = |failure: Failure| {
+            Failure::new(ErrorCode::BadKey)
+                .what(format!("a key in the card {} is damaged", path.display()))
+                .why(failure.sentence())
+                .fix("have the card sent again, as an attachment")
         };
+        let named =
+            |name: String, key: &str| public_key(key).map(|key| NamedKey { name, key }).map_err(damaged);
         Ok(Self {
-            member: member_of(path, file.member, &file.address, "https")?,
+            member: member_of(path, file.member, &file.address, "https").map_err(damaged)?,
             client: named(client_name(&file.organisation), &file.client)?,
             operator: named(file.organisation, &file.operator)?,
             authority: certificates_in(&file.authority)

@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 /// a while.
 pub(crate) const CONNECT_LIMIT: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A node that listens on all addresses may send from one that the others' firewalls do not admit.
+const SECOND_ADDRESS: &str = "; on a server with several addresses, put the member's address in peer.listen";
 /// The phases of the findings about a replica without links, and about a single link.
 pub(super) const ISOLATED: &str = "isolated";
 pub(super) const LINK: &str = "link";
@@ -115,7 +117,7 @@ impl Snapshot<'_> {
             member,
             ISOLATED,
             cause,
-            format!("check that UDP traffic can reach and leave the peer port of {name}"),
+            format!("check that UDP traffic can reach and leave the peer port of {name}{SECOND_ADDRESS}"),
         )
     }
 
@@ -126,7 +128,7 @@ impl Snapshot<'_> {
         let cause = format!("{name} and {other} run, but messages between them are lost{why}");
         let action = format!(
             "check the network between {name} and {other}: one must reach the other's peer port over \
-             UDP, and answers must come back"
+             UDP, and answers must come back{SECOND_ADDRESS}"
         );
         finding(a, LINK, cause, action)
     }
