@@ -132,6 +132,16 @@ fn approvers_see_seats_and_twins(net: &Net<'_>) {
 
 /// Eve asks for new keys. The operators' gateways do not include her node.
 fn rotates(net: &Net<'_>, address: &str) {
+    // A founder's addresses come from each machine's own copy of the genesis.
+    let genesis = std::fs::read_to_string(net.dir().join("genesis.toml")).unwrap();
+    std::fs::write(net.dir().join("moved.toml"), genesis.replace(&net.api(2), "127.0.0.1:1")).unwrap();
+    save_request(
+        net,
+        &format!("--dir net/node2 --rotate --genesis net/moved.toml -e {}", net.api(0)),
+        "far.toml",
+    );
+    refused(net, "operator", "member rotate far.toml", "member address node2 --peer");
+
     let request = save_request(net, "--dir net/home --rotate", "keys.toml");
     refused(net, "operator", "member add keys.toml --replace eve", "not a new member's");
     let proposed = by(net, "operator", "member rotate keys.toml");

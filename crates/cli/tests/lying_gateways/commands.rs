@@ -523,9 +523,11 @@ fn private_ledger(net: &Net<'_>) {
     let truth = net.truth(&format!("member list {CLIENT}"));
     let listed = net.json("member list");
     assert_eq!((&listed["evidence"], &listed["members"]), (&json!("agreement"), &truth["members"]));
-    let heard = net.json_through(&net.honest[1], "member list");
-    assert_eq!(heard["evidence"], "hearsay");
-    assert_eq!([&truth["unproven"], &heard["unproven"]], [&json!(["completeness"]), &json!(["*"])]);
+    let heard = net.through(&net.honest[1], "member list");
+    assert!(
+        heard.stdout.is_empty() && String::from_utf8_lossy(&heard.stderr).contains("cannot be confirmed")
+    );
+    assert_eq!((heard.status.code(), &truth["unproven"]), (Some(7), &json!(["completeness"])));
     let frozen = net.json_through(&net.honest[1], &format!("client freeze bank {FIRST}"));
     assert!(text(&frozen["change"]).starts_with("client bank"), "{frozen}");
 }

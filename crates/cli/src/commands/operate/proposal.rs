@@ -138,16 +138,19 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
             Group::Proposal => context.output.data(&Value::Null, || text),
             Group::MemberOrOperator => context.output.note(text),
         }
-        details::warning(&details).into_iter().for_each(|warning| context.output.note(warning));
     }
     outdated::check(&client, height, &proposal, &voters).await?;
+    let is_last = voters.count(&proposal) + 1 >= usize::from(voters.need);
+    // The ledger judges only the last approval, and would take any other in vain.
+    if let Some(obstacle) = details.iter().find_map(|detail| detail.obstacle.as_ref()).filter(|_| !is_last) {
+        return Err(impossible(Failure::new(ErrorCode::ChangeRefused).why(obstacle), &proposal, &voters));
+    }
     let approved = match &proposal.matter {
         Matter::Raise(_) => {
             raise::approve(context, (raises.expect(FOUND), proposal.id), &voters, approval).await
         }
         Matter::Members(change) => {
             addresses::warn(context, addresses::joiners_peer(change), None).await;
-            let is_last = voters.count(&proposal) + 1 >= usize::from(voters.need);
             member::approve(context, (&client, height), (proposal.id, change, is_last), ready, approval).await
         }
         Matter::Access(changes) => {
@@ -179,18 +182,21 @@ pub(super) async fn withdraw(context: &Context, id: &str, group: Group) -> Resul
     Ok(())
 }
 
+fn impossible(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failure {
+    failure
+        .what("the proposal cannot be carried out as the ledger stands, so this approval does not count")
+        .fix(voters.way_out(proposal))
+        .fix("then propose what is still wanted")
+}
+
 /// If the ledger has refused to approve or withdraw `proposal`, says who can do what about it.
 fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failure {
     let id = proposal.id;
-    let impossible = |failure: Failure| {
-        failure
-            .what("the proposal cannot be carried out as the ledger stands, so this approval does not count")
-            .fix(voters.way_out(proposal))
-            .fix("then propose what is still wanted")
-    };
     let Some(code) = failure.refusal else { return failure };
     match Refusal::from_code(code) {
-        Some(Refusal::Contract(OtherModule | AlreadyPaused | NotPaused)) => impossible(failure),
+        Some(Refusal::Contract(OtherModule | AlreadyPaused | NotPaused)) => {
+            impossible(failure, proposal, voters)
+        }
         None | Some(Refusal::NotReady | Refusal::Contract(_)) => failure,
         Some(Refusal::AlreadyApproved) => {
             let failure =
@@ -207,7 +213,7 @@ fn with_way_out(failure: Failure, proposal: &Proposal, voters: &Voters) -> Failu
         Some(Refusal::NotAnOperator) => failure
             .fix("sign with the key of an operator: --key FILE")
             .fix(format!("if you did, see which key in the proposal has left: quorate proposal show {id}")),
-        Some(_) => impossible(failure),
+        Some(_) => impossible(failure, proposal, voters),
     }
 }
 

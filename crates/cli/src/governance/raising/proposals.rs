@@ -23,13 +23,12 @@ pub(crate) async fn if_any(context: &Context, client: &Client) -> Result<Option<
 
 /// See [`Raises::approve`].
 pub(crate) async fn approve(
-    context: &Context,
     raises: &mut Raises,
     proposal: RaiseProposal,
     key: &SigningKey,
 ) -> Result<RaiseProposal> {
     let held = raises.approve(proposal, key).await?;
-    warn(context, &held);
+    check_held(&held)?;
     Ok(held.proposal)
 }
 
@@ -47,19 +46,18 @@ pub(crate) async fn withdraw(
             .fix("sign with the proposer's key, or let the proposal expire"),
         other => other.into(),
     })?;
-    warn(context, &held);
+    check_held(&held)?;
     let until = time(held.proposal.plan().until.0);
     context.output.note(format!("the approvals that were given stay valid signatures until {until}"));
     Ok(())
 }
 
-fn warn(context: &Context, held: &Held) {
-    if let Some(holders) = held.only_by {
-        context.output.note(format!(
-            "warning: only {holders} of the members took this, so others may not see it; run this command \
-             again when more members answer"
-        ));
-    }
+fn check_held(held: &Held) -> Result {
+    let Some(holders) = held.only_by else { return Ok(()) };
+    Err(Failure::new(ErrorCode::NoQuorum)
+        .what("other operators may not see this")
+        .why(format!("only {holders} of the members took it, and it needs f + 1"))
+        .fix("run this command again when more members answer; to see which do: quorate status"))
 }
 
 /// Carries out `steps`, which have enough approvals.

@@ -98,34 +98,31 @@ fn length(digits: &str) -> Option<usize> {
 pub(crate) struct Given {
     pub(crate) plan: RaisePlan,
     pub(crate) steps: Vec<Step>,
-    /// Whether some signatures were false, and are left out.
-    pub(crate) has_false: bool,
 }
 
-/// Unites the valid approvals in `raises`, step by step.
+/// Unites the approvals in `raises`, step by step. Fails if one is not valid.
 pub(crate) fn unite(raises: Vec<Raise>, ledger: &LedgerId) -> Result<Given> {
     let mut steps: BTreeMap<RaiseTarget, BTreeMap<_, _>> = BTreeMap::new();
-    let mut has_false = false;
+    let invalid = || {
+        Failure::input(
+            "an approval is not valid for this ledger",
+            "its signature does not verify: it is for another ledger, or was changed on the way",
+        )
+        .fix("compare the ledger's id with the sender (quorate genesis hash), and ask for the file again")
+    };
     for Raise { target, approvals, .. } in raises {
         for approval in approvals {
             let is_known =
                 steps.get(&target).is_some_and(|known| known.get(&approval.key) == Some(&approval));
             let claim =
                 Claim::new(approval.key, target.approved_bytes(ledger), approval.signature, Rule::Strict);
-            if is_known || Ed25519Verifier.verify(&[claim]) == [true] {
-                steps.entry(target.clone()).or_default().insert(approval.key, approval);
-            } else {
-                has_false = true;
+            if !is_known && Ed25519Verifier.verify(&[claim]) != [true] {
+                return Err(invalid());
             }
+            steps.entry(target.clone()).or_default().insert(approval.key, approval);
         }
     }
-    let (Some(first), Some(last)) = (steps.keys().next(), steps.keys().last()) else {
-        return Err(Failure::input(
-            "the approval is not valid for this ledger",
-            "its signature does not verify: it is for another ledger, or was changed on the way",
-        )
-        .fix("compare the ledger's id with the sender (quorate genesis hash), and ask for the file again"));
-    };
+    let (first, last) = steps.keys().next().zip(steps.keys().last()).ok_or_else(invalid)?;
     let differs =
         |other: &&RaiseTarget| (&other.application, other.until) != (&first.application, first.until);
     let plan = RaisePlan::new(&first.application, first.version, last.version, first.until);
@@ -143,7 +140,7 @@ pub(crate) fn unite(raises: Vec<Raise>, ledger: &LedgerId) -> Result<Given> {
         ));
     };
     let steps = steps.into_iter().map(|(target, approvals)| (target, approvals.into_values().collect()));
-    Ok(Given { plan, steps: steps.collect(), has_false })
+    Ok(Given { plan, steps: steps.collect() })
 }
 
 #[cfg(test)]

@@ -43,25 +43,22 @@ impl Holder<'_> {
 }
 
 /// Returns the registered clients whose names look like one of `new`. That takes the list of all
-/// clients. If it does not arrive in time, finds only those with exactly the same name.
+/// clients.
 pub(super) async fn clients_like(
     context: &Context,
     access: Access<'_>,
     new: &[NamedKey],
 ) -> Result<Vec<ClientKey>> {
-    if let Ok(mut all) = access.clients().await {
-        let wanted: BTreeSet<String> = new.iter().map(|named| look(&named.name)).collect();
-        all.retain(|client| wanted.contains(&look(&client.name)));
-        return Ok(all);
-    }
-    let mut found = Vec::new();
-    for named in new {
-        found.extend(access.clients_named(&named.name).await?);
-    }
-    context
-        .output
-        .note("warning: the list of all clients did not arrive, so a similar name may go unnoticed");
-    Ok(found)
+    let mut all = access.clients().await.map_err(|error| {
+        let timeout = context.global.timeout;
+        Failure::from(error).with_default_fix().fix(format!(
+            "the names of all clients are needed to find one that looks the same: give a --timeout above \
+             {timeout:?}, or do without that: --allow-same-name"
+        ))
+    })?;
+    let wanted: BTreeSet<String> = new.iter().map(|named| look(&named.name)).collect();
+    all.retain(|client| wanted.contains(&look(&client.name)));
+    Ok(all)
 }
 
 /// Refuses the `new` clients of `list` if one has the name of another, of one of the registered

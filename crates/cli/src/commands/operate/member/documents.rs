@@ -21,7 +21,7 @@ pub(super) struct MemberList {
     /// The last block of this epoch, once a change of members is decided.
     #[schema(required)]
     pub(super) epoch_ends_after: Option<u64>,
-    /// One of: proof, agreement, hearsay.
+    /// One of: proof, agreement.
     pub(super) evidence: &'static str,
     pub(super) proposals: Vec<ProposalEntry>,
     /// The proposals that change no member.

@@ -2,7 +2,7 @@
 
 use super::documents::{MEMBER_LIST, MemberList};
 use crate::context::Context;
-use crate::failure::Result;
+use crate::failure::{Failure, Result};
 use crate::governance::documents::ProposalEntry;
 use crate::governance::proposal::{Matter, Proposal, pending};
 use crate::governance::seats::SeatingWords;
@@ -14,7 +14,7 @@ use crate::schema::Hash;
 use quorate_client::governance::{Seating, with_addresses};
 use quorate_client::{Client, Evidence, Membership};
 use quorate_crypto::public_key_to_text;
-use quorate_types::{Pending, Seat, TransactionId};
+use quorate_types::{ErrorCode, Pending, Seat, TransactionId};
 
 pub(super) async fn run(context: &Context) -> Result {
     let client = context.client(None).await?;
@@ -23,11 +23,11 @@ pub(super) async fn run(context: &Context) -> Result {
         Evidence::Proof => "proof",
         Evidence::Agreement => "agreement",
         _ => {
-            context.output.note(
-                "warning: this list is the word of one gateway; before you approve anything, list again \
-                 with your key (--key FILE) or with more gateways",
-            );
-            "hearsay"
+            return Err(Failure::new(ErrorCode::NoQuorum)
+                .what("the list of members cannot be confirmed")
+                .why("it has no proof, and fewer than f + 1 gateways report the same one")
+                .fix("name more gateways with --endpoint; on a private ledger, a registered key does too: --key FILE")
+                .fix("to see the members as the gateways report them: quorate status"));
         }
     };
     let trust = client.trust();

@@ -7,6 +7,7 @@ use super::{addresses, client, own_seat, propose, ready, store};
 use crate::commands::operate::key::{MemberFile, agent, new_or_referred};
 use crate::commands::operate::node::check::try_signer;
 use crate::context::Context;
+use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::governance::{current, outdated};
 use crate::names::word;
@@ -139,9 +140,16 @@ pub(super) async fn propose_request(context: &Context, path: &Path) -> Result {
     }
     if addresses(&client, seat) != (joiner.peer.clone(), joiner.api.clone()) {
         check_fields(&joiner.name, &joiner.peer, &joiner.api)?;
-        context
-            .output
-            .note(format!("warning: the request also changes the addresses of {}", word(&joiner.name)));
+        let [name, peer, api] =
+            [&joiner.name, &joiner.peer, &joiner.api].map(|text| shell_word(text.as_bytes()));
+        return Err(Failure::input(
+            format!("the request would also move {}", word(&joiner.name)),
+            format!("it has the addresses {peer} and {api}, and this machine's genesis has others"),
+        )
+        .only_fix(format!(
+            "if those are right, first decide on them: quorate member address {name} --peer {peer} --api {api}"
+        ))
+        .fix("otherwise correct the genesis on the member's machine, and have a new request made"));
     }
     propose(context, &client, &known, change, &ready::of_joiner(context, None)?).await
 }

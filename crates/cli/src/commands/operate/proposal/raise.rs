@@ -20,7 +20,7 @@ pub(super) async fn approve(
 ) -> Result {
     let proposal = raises.get(id).expect("the proposal was found among these").clone();
     let words = in_words(proposal.plan());
-    let held = proposals::approve(context, &mut raises, proposal, &as_operator(context).own_key()?).await?;
+    let held = proposals::approve(&mut raises, proposal, &as_operator(context).own_key()?).await?;
     let raised = wait::conclude_raise(context, &raises, &held).await?;
     let progress = Progress {
         change: words.clone(),

@@ -53,12 +53,11 @@ pub(super) fn read(arguments: &[String]) -> Result<Vec<Raise>> {
 /// Verifies the approvals in `raises`. Returns their plan, and those of its steps that the ledger
 /// has not taken and that `raising` asks for.
 pub(super) fn given(
-    context: &Context,
     (client, standing): (&Client, &Standing),
     raises: Vec<Raise>,
     raising: &Raising,
 ) -> Result<(RaisePlan, Vec<Step>)> {
-    let texts::Given { plan, mut steps, has_false } = texts::unite(raises, &client.trust().ledger())?;
+    let texts::Given { plan, mut steps } = texts::unite(raises, &client.trust().ledger())?;
     let active = standing.report(&plan.application)?.active;
     let is_other = raising.application.as_ref().is_some_and(|application| *application != plan.application);
     if is_other || raising.to.is_some_and(|to| to > plan.last) {
@@ -67,15 +66,6 @@ pub(super) fn given(
             format!("the approvals {}", in_words(&plan)),
         )
         .fix("leave --application and --to out, or begin again without these approvals"));
-    }
-    if has_false {
-        context.output.note("warning: some signatures are not valid for this ledger, and are left out");
-    }
-    for key in approving_keys(&steps[0].1).iter().filter(|key| standing.approver(key).is_none()) {
-        context.output.note(format!(
-            "warning: an approval with the key {} does not count",
-            approver_name(standing, key)
-        ));
     }
     steps.retain(|(target, _)| target.version > active && raising.to.is_none_or(|to| target.version <= to));
     let (Some((first, _)), Some((last, _))) = (steps.first(), steps.last()) else { return Ok((plan, steps)) };
@@ -89,7 +79,11 @@ fn described(client: &Client, standing: &Standing, plan: &RaisePlan, steps: &[St
     let (trust, approvers) =
         (client.trust(), steps.last().map_or_else(Vec::new, |(_, approvals)| approving_keys(approvals)));
     let (have, needed) = (standing.count(&approvers), standing.needed);
-    let names: Vec<String> = approvers.iter().map(|key| approver_name(standing, key)).collect();
+    let name = |key| match standing.approver(key) {
+        Some(_) => approver_name(standing, key),
+        None => format!("{} (does not count)", approver_name(standing, key)),
+    };
+    let names: Vec<String> = approvers.iter().map(name).collect();
     let mut lines =
         vec![in_words(plan), format!("ledger: {} {}", word(&trust.genesis().name), trust.ledger())];
     lines.extend(steps_in_words(standing, plan));
@@ -119,7 +113,7 @@ pub(super) async fn show(context: &Context, arguments: &[String]) -> Result {
     let raises = read(arguments)?;
     let client = context.client(None).await?;
     let standing = Standing::read(&client).await?;
-    let (plan, steps) = given(context, (&client, &standing), raises, &Raising::default())?;
+    let (plan, steps) = given((&client, &standing), raises, &Raising::default())?;
     let (text, approvals) = described(&client, &standing, &plan, &steps);
     context.output.data(&RULES_APPROVAL.of(&approvals), || text);
     Ok(())
@@ -146,7 +140,7 @@ pub(super) async fn approve(
         let plan = raising.plan(&standing)?.map_or_else(|| ahead(&context, &standing, raising), Ok)?;
         (plan.clone(), unapproved(&plan))
     } else {
-        given(&context, (&client, &standing), raises, raising)?
+        given((&client, &standing), raises, raising)?
     };
     if steps.is_empty() {
         return Err(reached(&standing, &plan.application));

@@ -39,7 +39,7 @@ pub(super) async fn run(context: &Context, arguments: &[String], raising: &Raisi
             joined(&raises, raising, |last| last == plan.last || (raising.to.is_none() && last < plan.last));
         (plan.clone(), unapproved(&plan), proposal.filter(|_| raises.standing.needed > 1))
     } else {
-        let (plan, steps) = files::given(context, (&raises.client, &raises.standing), given, raising)?;
+        let (plan, steps) = files::given((&raises.client, &raises.standing), given, raising)?;
         (plan, steps, None)
     };
     let raised = match proposal {
@@ -103,7 +103,7 @@ async fn by_proposal(
     };
     // Any key may send a raise that has its approvals.
     if raises.standing.approver(&own.public_key()).is_some() {
-        proposal = proposals::approve(context, raises, proposal, own).await?;
+        proposal = proposals::approve(raises, proposal, own).await?;
     } else if !raises.is_complete(&proposal) {
         return Err(too_few(raises, &proposal)
             .only_fix("this key is not an operator's; sign with one that is: --key FILE"));
@@ -144,7 +144,7 @@ pub(super) async fn propose(context: &Context, raising: &Raising) -> Result {
     }
     let draft = || own.signing(|own| raises.draft(&plan, &[], own));
     let proposal = joined(&raises, raising, |last| last == plan.last).map_or_else(draft, Ok)?;
-    let proposal = proposals::approve(context, &mut raises, proposal, &own).await?;
+    let proposal = proposals::approve(&mut raises, proposal, &own).await?;
     if let Some(raised) = conclude(context, &raises, &proposal).await? {
         return done(raised, Some(proposal.id()));
     }

@@ -72,4 +72,7 @@ fn approvals_of_other_raises_and_ledgers_are_refused() {
     let raises = read(&write(&approved(3, 9, &[1]))).unwrap();
     let other_ledger = unite(raises, &LedgerId([2; 32])).err().unwrap();
     assert!(other_ledger.sentence().contains("not valid for this ledger"));
+    let mut changed = approved(3, 9, &[1, 2]);
+    changed[0].1[1].signature = changed[0].1[0].signature;
+    assert!(counts(&[write(&changed)]).unwrap_err().sentence().contains("not valid for this ledger"));
 }
