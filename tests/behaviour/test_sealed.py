@@ -22,6 +22,7 @@ from quorate_client import (
     ReaderKey,
     RemoveClient,
     boxes,
+    public_key_from_text,
     readers,
     state,
     wire,
@@ -145,7 +146,7 @@ def test_each_sdk_opens_and_verifies_what_each_makes(call, maker, kind, drivers,
 
 
 @pytest.mark.parametrize("kind", ["key", "topic"])
-def test_go_agrees_with_each_sdk(call, kind, ledger, other, author, name, ann, eve):
+def test_go_agrees_with_each_sdk(call, kind, ledger, other, operator, author, name, ann, eve):
     place = {"ledger": other.trust.ledger, "kind": kind, "name": name.encode()}
     for is_detached in (False, True):
         made = call(ledger, "seal", kind, name, PLAIN.hex(), [eve.named, ann.named], is_detached).value
@@ -153,6 +154,7 @@ def test_go_agrees_with_each_sdk(call, kind, ledger, other, author, name, ann, e
         assert go("open", **place, **made, secrets=[ann.key._secret]) == opened
 
     made = go("seal", **place, value=PLAIN, readers=[eve.public.key, ann.public.key])
+    operator.propose([AddClient(name, public_key_from_text(made["author"]))]).committed()
     opened = call(ledger, "unseal", kind, name, made["stored"], [ann.file], None, []).value
     assert (opened["value"], opened["author"]) == (PLAIN.hex(), made["author"])
     outcomes = [other.execute([(Put if kind == "key" else Append)(name, bytes.fromhex(made["stored"]))]).committed()]

@@ -8,6 +8,7 @@ import time
 from contextlib import closing
 
 import pytest
+from quorate_client import KeyFileError, Put, ReaderKey
 
 from gateway import Gateways
 from ledger import DETACHED_BYTES, PATIENCE_S, PROGRAM, running, until
@@ -70,7 +71,7 @@ def test_a_value_opens_for_its_readers_and_an_auditor_verifies_it(ledger):
 
 
 def test_a_copy_or_a_plain_value_does_not_open_and_cas_sends_no_secret(ledger):
-    assert "no published reader key of the writer" in said(ledger, "alice", "kv put one --for @bob.reader.pub x")[2]
+    run(ledger, "alice", "kv put one --for @bob.reader.pub x")
     (ledger.folder / "stored").write_bytes(run(ledger, "carol", "kv get one"))
     run(ledger, "carol", "kv put two --file stored")
     assert "another name" in refused(ledger, "bob", "kv get two --open bob.reader")
@@ -78,8 +79,8 @@ def test_a_copy_or_a_plain_value_does_not_open_and_cas_sends_no_secret(ledger):
     run(ledger, "alice", "kv cas one y --for bob --expect-file stored")
     assert run(ledger, "bob", "kv get one --open bob.reader") == b"y"
     (ledger.folder / "stored").write_bytes(run(ledger, "carol", "kv get one"))
-    code, _, notes = said(ledger, "carol", "-q kv cas one z --expect-file stored")
-    assert code == 0 and "warning: the expected value is sealed" in notes
+    assert "--plain" in refused(ledger, "carol", "-q kv cas one z --expect-file stored")
+    run(ledger, "carol", "kv cas one z --expect-file stored --plain")
     assert "is not sealed" in refused(ledger, "bob", "kv get one --open bob.reader")
     assert "needs an @" in refused(ledger, "alice", "kv put one x --for bob.reader.pub")
     assert "nothing can be sealed for client" in refused(ledger, "alice", "kv put one x --for bob --for client")
@@ -95,7 +96,12 @@ def test_a_newcomer_opens_no_earlier_entry_a_leaver_no_later_one_and_junk_ends_n
         entries = json.loads(read)["entries"]
         assert [one["entry"] for one in entries] == expected
         assert [("sealed" in one, "unopened" in one) for one in entries] == [(bool(x), not x) for x in expected]
-    assert run(ledger, "bob", "topic read log --consistency current --raw --open bob.reader") == b"early"
+    code, output, notes = said(ledger, "bob", "-q topic read log --consistency current --raw --open bob.reader")
+    assert code != 0 and output == b"early" and "lacks 1 of the entries: entry 1" in notes
+    assert said(ledger, "bob", "-q topic read log --from-index 2 --raw --open bob.reader") == (0, b"", "")
+    raw = f"topic watch log --from-block {first + 1} --once --raw --open carol.reader"
+    assert "--skip-unopened" in refused(ledger, "carol", raw)
+    run(ledger, "carol", f"{raw} --skip-unopened")
     run(ledger, "carol", "kv put log junk")
     run(ledger, "alice", "kv put log late --for carol")
     for kind, field, expected in [("topic", "entry", [None, None, "late"]), ("kv", "value", [None, "late"])]:
@@ -106,6 +112,31 @@ def test_a_newcomer_opens_no_earlier_entry_a_leaver_no_later_one_and_junk_ends_n
                 assert [json.loads(watch.stdout.readline())[field] for _ in expected] == expected
             finally:
                 watch.kill()
+
+
+def test_a_disclosure_shows_other_operations_only_if_asked(ledger):
+    run(ledger, "alice", "kv put offer 40 --for bob --ttl 1h --receipt offer.json")
+    run(ledger, "bob", "receipt disclose offer.json --open bob.reader")
+    with closing(ledger.client("alice")) as alice:
+        receipt = alice.execute([Put("offer", alice.value("offer")), Put("margin", "12")]).committed().receipt
+    (ledger.folder / "offer.json").write_text(receipt.to_json())
+    assert "--whole-transaction" in refused(ledger, "bob", "-q receipt disclose offer.json --open bob.reader")
+    run(ledger, "bob", "receipt disclose offer.json --open bob.reader --whole-transaction")
+
+
+def test_a_reader_key_takes_a_passphrase(ledger):
+    for name, text in [("words", "a long passphrase\n"), ("wrong", "another\n"), ("empty", "\n")]:
+        (ledger.folder / name).touch(0o600)
+        (ledger.folder / name).write_text(text)
+    assert "is empty" in refused(ledger, "bob", "reader new --out locked.reader --passphrase-file empty")
+    run(ledger, "bob", "reader new --out locked.reader --passphrase-file words")
+    run(ledger, "bob", "kv put locked 70 --for @locked.reader.pub")
+    for line in ("kv get locked --open locked.reader", "reader publish locked.reader"):
+        assert "is encrypted" in refused(ledger, "bob", line)
+        assert "does not open locked.reader" in refused(ledger, "bob", f"{line} --passphrase-file wrong")
+    assert run(ledger, "bob", "kv get locked --open bob.reader --open locked.reader --passphrase-file words") == b"70"
+    with pytest.raises(KeyFileError, match="is encrypted"):
+        ReaderKey.read(ledger.folder / "locked.reader")
 
 
 class Tapped(Gateways):

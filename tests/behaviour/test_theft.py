@@ -81,23 +81,21 @@ def test_a_name_stands_alone_only_while_its_key_may_send(ledger, state):
             ledger.run("client", {"removed": "remove", "frozen": "freeze"}[state], state)
         run(ledger, f"kv put {state} --file stored")
         event, told = lines(4)[2:]
-        assert f"({state} " in event and told == state
+        assert "\tunopened\t" in event and "could not send" in event and told == ""
 
-    assert ledger.attempt("-q", *get).stderr.startswith(f"sealed by {state} ({state} ")
-    # A local read waits only briefly for the proof.
-    until(lambda: f"({state} " in run(ledger, f"topic read {state} --open own.reader"))
+    assert "could not send" in ledger.attempt("-q", *get).stderr
+    assert f"({state} " in run(ledger, f"topic read {state} --open own.reader")
     read, watch = f"topic read {state} --consistency current", f"topic watch {state} --once --from-block {first}"
     listed = document(ledger, f"{read} --open own.reader")["entries"][0]
-    for found in [listed, *(document(ledger, f"{line} --open own.reader") for line in (watch, f"kv get {state}"))]:
-        assert found["sealed"]["author_state"] == state and found["sealed"]["author_warning"].startswith(state)
+    assert listed["sealed"]["author_state"] == state
+    assert document(ledger, f"{watch} --open own.reader")["sealed"]["author_state"] in (state, "active")
     for line in (read, watch):
-        assert f"({state} " in run(ledger, f"{line} --open own.reader")
         raw = ledger.attempt(*f"-q {line} --open own.reader --raw".split())
-        assert raw.stdout == "40" and f"({state} " in raw.stderr
+        assert (raw.returncode, raw.stdout, raw.stderr) == (0, "40", "")
     if state == "replaced":
         for verb, later in [("freeze", "frozen"), ("remove", "removed")]:
             ledger.run("client", verb, state)
-            assert document(ledger, " ".join(get))["sealed"]["author_state"] == later
+            assert document(ledger, f"{read} --open own.reader")["entries"][0]["sealed"]["author_state"] == later
 
 
 def test_a_cursor_waits_for_the_standing_of_an_author(ledger):
@@ -118,7 +116,7 @@ def test_a_cursor_waits_for_the_standing_of_an_author(ledger):
         assert document(ledger, watch)["sealed"]["author_state"] == "active" and lost
 
 
-def test_a_cursor_with_a_key_that_its_client_has_never_published_goes_on(ledger):
+def test_a_cursor_that_lacks_its_clients_key_goes_on_only_if_asked(ledger):
     register(ledger, "member")
     for name in ("team", "personal"):
         run(ledger, f"reader new --out {name}.reader")
@@ -133,11 +131,28 @@ def test_a_cursor_with_a_key_that_its_client_has_never_published_goes_on(ledger)
     run(ledger, "topic append team ours --for @team.reader.pub")
     watch = f"-q --key {ledger.key('member')} topic watch team --from-block {first} --cursor team.cursor --once --raw"
     words = f"{watch} --open team.reader".split()
-    assert "is not valid" in ledger.attempt(*words).stderr
-    run(ledger, "reader publish personal.reader", "member")
-    done = ledger.attempt(*words)
-    assert done.returncode == 0 and "no --open names" in done.stderr
+    assert "may be sealed for a reader key that this watch lacks" in ledger.attempt(*words).stderr
+    assert ledger.attempt(*words, "--open", "personal.reader").returncode == 0
+    assert ledger.attempt(*words, "--skip-unopened").returncode == 0
     assert ledger.attempt(*words).stdout == "ours"
+
+
+@pytest.mark.parametrize("withdrawn", [False, True])
+def test_a_restart_with_only_the_new_reader_key_passes_nothing_for_the_old_one(ledger, withdrawn):
+    register(ledger, person := f"renewed{withdrawn}")
+    for name in ("old", "new"):
+        run(ledger, f"reader new --out {person}.{name}")
+    client = document(ledger, f"reader publish {person}.old", person)["client"]
+    first = document(ledger, f"topic append {person} before --for {person}")["height"]
+    if withdrawn:
+        run(ledger, f"kv delete readers/{client}/key", person)
+    run(ledger, f"reader publish {person}.new", person)
+    run(ledger, f"topic append {person} late --for @{person}.old.pub")
+    watch = f"--key {ledger.key(person)} topic watch {person} --from-block {first} --cursor {person}.cursor --once --raw"
+    for entry in ["before"] if withdrawn else ["before", "late"]:
+        done = ledger.attempt(*f"{watch} --open {person}.new".split())
+        assert done.returncode != 0 and run(ledger, f"reader show @{person}.old.pub") in done.stderr
+        assert ledger.run(*f"{watch} --open {person}.new --open {person}.old".split()) == entry
 
 
 def test_only_the_disclosure_of_its_own_write_shows_that_the_author_has_sent_a_value(ledger):

@@ -185,6 +185,7 @@ test("the page follows a change of members, and proves a receipt across it", asy
 test("sealed values are marked, and a disclosure shows one as text", async () => {
   const [reader, author] = [ReaderKey.generate(), await generateKey()];
   const readers = [reader.public];
+  await operate("client", "add", "author", publicKeyText(author.publicKey));
   const stored = await seal(ledger.withKey(author), MARKUP, { key: "deal/17", readers });
   const detached = await sealDetached(ledger, "Ann", { topic: "people", readers });
   const { receipt } = await ledger.execute([op.put("deal/17", stored), op.append("people", detached.stored)]);
@@ -192,7 +193,7 @@ test("sealed values are marked, and a disclosure shows one as text", async () =>
   await shows(page, ".rows .sealed", `claims the author ${publicKeyText(author.publicKey).slice(0, 8)}`);
 
   await go(page, "verify");
-  const text = (await disclose(ledger, receipt, [reader], { operation: 0 })).toFile();
+  const text = (await disclose(ledger, receipt, [reader], { operation: 0, wholeTransaction: true })).toFile();
   await choose(file("other.json", text.replace('"value": "3c', '"value": "3d')));
   await shows(page, "[role=alert]", /other.json proves no value.* not those that the author/);
   await choose(file("deal.json", text));
@@ -202,7 +203,6 @@ test("sealed values are marked, and a disclosure shows one as text", async () =>
   await shows(page, ".sealed", "Sealed for 1 reader");
   await shows(page, ".sealed", "Sealed and detached, 178");
 
-  await operate("client", "add", "author", publicKeyText(author.publicKey));
   await operate("client", "remove", "author");
   const read = await ledger.execute([op.get("deal/17")]);
   await go(page, "blocks");

@@ -1,6 +1,7 @@
 //! The client: signs transactions, submits them, and reads the ledger.
 
 mod access;
+mod authors;
 mod blocked;
 mod contract;
 mod download;
@@ -20,6 +21,7 @@ pub use access::{
     Access, AccessSettings, ChangeProposal, ClientKey, ClientRights, Evidence, Membership, Newest,
     OperatorKey,
 };
+pub use authors::{Authors, Written};
 pub use contract::{Contract, QueryAnswer};
 pub use download::{Leaves, StateDownload};
 pub use readers::{NoReader, ReaderFault};

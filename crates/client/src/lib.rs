@@ -107,7 +107,7 @@ mod writer;
 
 /// Values that only named readers can open. See [`Client::seal`].
 pub mod sealed {
-    pub use crate::client::{NoReader, ReaderFault, Recipient};
+    pub use crate::client::{Authors, NoReader, ReaderFault, Recipient, Written};
     pub use quorate_sealed::*;
 }
 

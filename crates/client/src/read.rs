@@ -30,7 +30,7 @@ pub(crate) use authors::{Authored, Authors};
 pub use block::{Appended, Change, VerifiedBlock};
 pub(crate) use blocks::BlockReader;
 pub use calls::{Call, Calls};
-pub(crate) use certified::read_block;
+pub(crate) use certified::{read_block, read_header};
 pub use changes::{BlockChanges, Changes};
 pub(crate) use expiry::read_expiry;
 pub use following::Blocks;

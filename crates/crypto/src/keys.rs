@@ -19,7 +19,7 @@ use zeroize::Zeroizing;
 
 mod pem;
 
-pub use pem::der_in;
+pub use pem::{der_in, private_der_in};
 
 /// The prefix of public keys in text form.
 const HRP: Hrp = Hrp::parse_unchecked("qpk");
@@ -130,19 +130,7 @@ impl Ed25519Signer {
     /// # Panics
     /// If the operating system has no random bytes.
     pub fn to_encrypted_pem(&self, passphrase: &str) -> Zeroizing<String> {
-        let (mut salt, mut iv) = ([0; 16], [0; 16]);
-        getrandom::fill(&mut salt).expect("the operating system must have random bytes");
-        getrandom::fill(&mut iv).expect("the operating system must have random bytes");
-        let cost =
-            Params::new(SCRYPT_LOG_N, SCRYPT_R, SCRYPT_P).expect("scrypt must accept these parameters");
-        let parameters = Parameters::generate_scrypt_aes256cbc(cost, &salt, iv)
-            .expect("a salt of 16 bytes must be accepted");
-        let document = self.keypair().to_pkcs8_der().expect("a key of 32 bytes must have an encoding");
-        let plain = PrivateKeyInfoRef::try_from(document.as_bytes())
-            .expect("the key was just encoded, so it must decode");
-        let encrypted =
-            plain.encrypt_with_params(parameters, passphrase).expect("every passphrase must be accepted");
-        encrypted.to_pem(ENCRYPTED_LABEL, LineEnding::LF).expect("an encrypted key must have a PEM form")
+        encrypted_pem(&self.to_pkcs8_der(), passphrase)
     }
 
     /// Reads a private key in PKCS#8 PEM, whether encrypted or not. Tolerates the whitespace
@@ -180,6 +168,23 @@ impl Ed25519Signer {
     pub fn read_file(path: &Path, passphrase: Option<&str>) -> Result<Self, KeyError> {
         Self::from_pem(&read_secret(path)?, &path.display().to_string(), passphrase)
     }
+}
+
+/// Encrypts a private key of any algorithm by PBES2 with scrypt and AES-256-CBC, and returns it as PEM.
+///
+/// # Panics
+/// If `der` is not PKCS#8, or the operating system has no random bytes.
+pub fn encrypted_pem(der: &[u8], passphrase: &str) -> Zeroizing<String> {
+    let (mut salt, mut iv) = ([0; 16], [0; 16]);
+    getrandom::fill(&mut salt).expect("the operating system must have random bytes");
+    getrandom::fill(&mut iv).expect("the operating system must have random bytes");
+    let cost = Params::new(SCRYPT_LOG_N, SCRYPT_R, SCRYPT_P).expect("scrypt must accept these parameters");
+    let parameters =
+        Parameters::generate_scrypt_aes256cbc(cost, &salt, iv).expect("a salt of 16 bytes must be accepted");
+    let plain = PrivateKeyInfoRef::try_from(der).expect("the key must be in PKCS#8");
+    let encrypted =
+        plain.encrypt_with_params(parameters, passphrase).expect("every passphrase must be accepted");
+    encrypted.to_pem(ENCRYPTED_LABEL, LineEnding::LF).expect("an encrypted key must have a PEM form")
 }
 
 /// Options that write a file, and let only its owner read a new one. Windows has no modes: there a file gets the

@@ -6,7 +6,7 @@ use hpke::{Deserializable, Kem as _, Serializable};
 use pkcs8::LineEnding;
 use pkcs8::der::pem;
 use quorate_crypto::discretion::file_name;
-use quorate_crypto::keys::{der_in, read_secret};
+use quorate_crypto::keys::{der_in, encrypted_pem, private_der_in, read_secret};
 use quorate_crypto::{KeyError, sha256};
 use quorate_proof::sealed::SealError;
 use quorate_types::{Digest, text_file};
@@ -38,7 +38,7 @@ pub struct Reader(pub(crate) <Kem as hpke::Kem>::PublicKey);
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReaderFileError {
-    /// The file cannot be read, or others can read a secret.
+    /// The file cannot be read or decrypted, or others can read a secret.
     #[error("{0}")]
     File(#[from] KeyError),
     /// The file with this name has something else than a secret reader key.
@@ -89,30 +89,64 @@ impl ReaderKey {
 
     /// The text of the key's file, which only its owner should be able to read.
     pub fn to_pem(&self) -> Zeroizing<String> {
+        Zeroizing::new(to_pem(SECRET, SECRET_BEGINS, &self.secret()[..]))
+    }
+
+    /// Like [`ReaderKey::to_pem`], but encrypted in the same way as a signing key.
+    pub fn to_encrypted_pem(&self, passphrase: &str) -> Zeroizing<String> {
+        encrypted_pem(&Zeroizing::new([SECRET_BEGINS, &self.secret()[..]].concat()), passphrase)
+    }
+
+    fn secret(&self) -> Zeroizing<[u8; 32]> {
         let mut secret = Zeroizing::new([0; 32]);
         self.0.write_exact(secret.as_mut());
-        Zeroizing::new(to_pem(SECRET, SECRET_BEGINS, &secret[..]))
+        secret
     }
 
     /// Reads the text of a file. Errors call it `name`.
     ///
     /// # Errors
-    /// If it has no secret reader key.
+    /// If it has no secret reader key, or an encrypted one.
     pub fn from_pem(text: &str, name: &str) -> Result<Self, ReaderFileError> {
-        let read = |der: &[u8]| Some(Self::from_secret(der.strip_prefix(SECRET_BEGINS)?.try_into().ok()?));
-        der_in(text, SECRET)
-            .and_then(|der| read(&der))
-            .ok_or_else(|| ReaderFileError::NoSecret(name.to_owned()))
+        Self::from_encrypted_pem(text, name, None)
+    }
+
+    /// Like [`ReaderKey::from_pem`], for a key that may be encrypted.
+    ///
+    /// # Errors
+    /// If the text has no secret reader key, or the passphrase is missing or wrong.
+    pub fn from_encrypted_pem(
+        text: &str,
+        name: &str,
+        passphrase: Option<&str>,
+    ) -> Result<Self, ReaderFileError> {
+        let der = match private_der_in(text, name, passphrase) {
+            Err(KeyError::NotAKeyFile(_) | KeyError::OtherFormat(..)) => Zeroizing::default(),
+            der => der?,
+        };
+        let secret = der.strip_prefix(SECRET_BEGINS).and_then(|secret| secret.try_into().ok());
+        secret.map(Self::from_secret).ok_or_else(|| ReaderFileError::NoSecret(name.to_owned()))
     }
 
     /// Reads a file.
     ///
     /// # Errors
-    /// If it has no secret reader key, or users other than its owner can read it.
+    /// If it has no secret reader key or an encrypted one, or users other than its owner can read it.
     pub fn read_file(path: impl AsRef<Path>) -> Result<Self, ReaderFileError> {
+        Self::read_encrypted_file(path, None)
+    }
+
+    /// Like [`ReaderKey::read_file`], for a key that may be encrypted.
+    ///
+    /// # Errors
+    /// If the file has no secret reader key, others can read it, or the passphrase is missing or wrong.
+    pub fn read_encrypted_file(
+        path: impl AsRef<Path>,
+        passphrase: Option<&str>,
+    ) -> Result<Self, ReaderFileError> {
         match read_secret(path.as_ref()) {
             Err(KeyError::NotAKeyFile(name)) => Err(ReaderFileError::NoSecret(name)),
-            text => Self::from_pem(&text?, &path.as_ref().display().to_string()),
+            text => Self::from_encrypted_pem(&text?, &path.as_ref().display().to_string(), passphrase),
         }
     }
 }

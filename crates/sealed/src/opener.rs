@@ -5,16 +5,18 @@ use crate::keys::ReaderKey;
 use quorate_crypto::sha256;
 use quorate_proof::sealed::{Disclosure, DisclosureError, Name, SealError, Stored, stored_in};
 use quorate_proof::{Receipt, TrustRoot};
-use quorate_types::{Digest, LedgerId, PublicKey};
+use quorate_types::{Digest, LedgerId, Operation, PublicKey};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What a reader has for opening the values of one ledger. It needs no gateway.
+/// What a reader has for opening the values of one ledger. It needs no gateway, and so cannot tell whether an
+/// author's key was revoked: the client's `open` does that.
 #[derive(Clone, Debug)]
 pub struct Opener {
     ledgers: Vec<LedgerId>,
     keys: Vec<ReaderKey>,
     boxes: BTreeMap<Digest, Vec<u8>>,
+    whole_transaction: bool,
 }
 
 /// The contents of a sealed value. `Debug` does not show the value.
@@ -32,7 +34,7 @@ pub struct Opened {
 impl Opener {
     /// Opens values that were sealed on `ledger` for any of `keys`.
     pub fn new(ledger: LedgerId, keys: &[ReaderKey]) -> Self {
-        Self { ledgers: vec![ledger], keys: keys.to_vec(), boxes: BTreeMap::new() }
+        Self { ledgers: vec![ledger], keys: keys.to_vec(), boxes: BTreeMap::new(), whole_transaction: false }
     }
 
     /// Also accepts values that were sealed on `predecessor`, from which the ledger was reopened.
@@ -46,6 +48,13 @@ impl Opener {
     #[must_use]
     pub fn with_box(mut self, boxed: Vec<u8>) -> Self {
         self.boxes.insert(sha256(&boxed), boxed);
+        self
+    }
+
+    /// Lets [`Opener::disclose`] hand over the other operations of the transaction too.
+    #[must_use]
+    pub fn whole_transaction(mut self) -> Self {
+        self.whole_transaction = true;
         self
     }
 
@@ -70,7 +79,8 @@ impl Opener {
     /// Without an index, exactly one operation must have a sealed value.
     ///
     /// # Errors
-    /// [`DisclosureError::Sealed`] if the value does not open. Also fails if the receipt cannot prove it.
+    /// [`DisclosureError::Sealed`] if the value does not open. Also fails if the receipt cannot prove it,
+    /// or shows other operations without [`Opener::whole_transaction`].
     pub fn disclose(
         &self,
         trust: &TrustRoot,
@@ -80,6 +90,17 @@ impl Opener {
         receipt.verify(trust)?;
         let (operation, name, stored, _) = stored_in(&receipt, operation)?;
         let Opened { value, salt, .. } = self.open(&stored, &name)?;
+        // A fence, or the value's own lifetime, tells no data.
+        let tells_more = |other: &Operation| match other {
+            Operation::Guard { .. } => false,
+            Operation::Expire { key, .. } => !matches!(&name, Name::Key(own) if own == key),
+            _ => true,
+        };
+        let all = receipt.transaction.transaction.operations().map_or_else(Vec::new, |all| all.0);
+        let others = (0..).zip(&all).filter(|(at, other)| *at != operation && tells_more(other)).count();
+        if others > 0 && !self.whole_transaction {
+            return Err(DisclosureError::OtherOperations(others));
+        }
         Ok(Disclosure { receipt, operation, salt, value })
     }
 }

@@ -103,3 +103,15 @@ fn a_value_has_1_to_32_readers_and_its_size_shows_only_roughly() {
     assert_eq!((&opened.value[..], opened.author), (&b"marker"[..], author.public_key()));
     assert!(!format!("{opened:?}").contains(&format!("{:?}", b"marker")));
 }
+
+#[test]
+fn a_stored_encrypted_key_opens_only_with_its_passphrase() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/ledgers/reader-key/encrypted.pem");
+    let (text, public) =
+        (std::fs::read_to_string(path).unwrap(), Reader::read_file(format!("{path}.pub")).unwrap());
+    let read = |text: &str, passphrase| ReaderKey::from_encrypted_pem(text, "", passphrase);
+    let key = read(&text, Some("a long passphrase")).unwrap();
+    assert_eq!(key.public(), public);
+    assert!(read(&text, None).is_err() && read(&text, Some("another")).is_err());
+    assert_eq!(read(&key.to_encrypted_pem("another"), Some("another")).unwrap().public(), public);
+}

@@ -1,6 +1,8 @@
 //! The calls for sealed values.
 
-use quorate_client::sealed::{Disclosure, DisclosureError, Name, Opener, Reader, ReaderKey, Recipient};
+use quorate_client::sealed::{
+    Disclosure, DisclosureError, Name, Opener, Reader, ReaderKey, Recipient, Written,
+};
 use quorate_client::{
     Client, Error, LedgerId, Operation, Operations, Receipt, public_key_from_text, public_key_to_text,
 };
@@ -75,10 +77,21 @@ pub(crate) async fn call(client: &Client, call: &str, args: &[Value]) -> Result<
                 "commitment": opened.commitment.to_string(),
             })
         }
+        "open" => {
+            let keys = words(1).map(ReaderKey::read_file).collect::<Result<Vec<_>, _>>()?;
+            json!(client.open(word(0), &keys).await?.map(|opened| hex::encode(opened.value)))
+        }
+        "open_stored" => {
+            let keys = words(3).map(ReaderKey::read_file).collect::<Result<Vec<_>, _>>()?;
+            let opener = Opener::new(client.trust().ledger(), &keys);
+            let written =
+                args[4].as_u64().map_or(Written::Unknown, |index| Written::Entry { index, height: 0 });
+            json!(hex::encode(client.authors().open(&opener, &bytes(2), &name(), written).await?.value))
+        }
         "disclose" => {
             let receipt = Receipt::from_json(word(0)).map_err(DisclosureError::from)?;
             let operation = serde_json::from_value(args[2].clone()).expect("an index");
-            match opener(1, 3)?.disclose(&client.trust(), receipt, operation) {
+            match opener(1, 3)?.whole_transaction().disclose(&client.trust(), receipt, operation) {
                 Err(DisclosureError::Sealed(error)) => return Err(error.into()),
                 made => json!(made?.to_json()),
             }

@@ -11,7 +11,7 @@ mod kv;
 mod leases;
 pub(crate) mod reader;
 mod receipt;
-mod sealing;
+pub(crate) mod sealing;
 mod sql;
 mod topic;
 mod tx;

@@ -117,8 +117,8 @@ pub(crate) struct Global {
     /// `quorate dev`.
     #[arg(short, long, global = true, env = "QUORATE_KEY", value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// File whose first line is the passphrase of the key file; `key new` encrypts the new key with
-    /// this passphrase
+    /// File whose first line is the passphrase of key files; `key new` and `reader new` encrypt the new
+    /// key with this passphrase
     #[arg(long, global = true, env = "QUORATE_PASSPHRASE_FILE", value_name = "FILE")]
     pub(crate) passphrase_file: Option<PathBuf>,
     /// Format of the data on stdout

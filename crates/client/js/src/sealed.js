@@ -2,7 +2,7 @@
 
 export { Reader } from "./format/readers.js";
 export { isSealed } from "./format/sealed.js";
-export { disclose, seal, sealDetached, unseal } from "./sealed/calls.js";
+export { disclose, open, seal, sealDetached, unseal, unsealUnchecked } from "./sealed/calls.js";
 export { ReaderKey } from "./sealed/keys.js";
 
 /** @typedef {import("./sealed/calls.js").OpenOptions} OpenOptions */

@@ -1,6 +1,7 @@
 // Sealed values: the vectors, key files, and what tests/behaviour cannot see through a driver.
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
+import { readFile } from "node:fs/promises";
 import { after, test } from "node:test";
 import { inspect } from "node:util";
 import { readerStatement } from "../src/format/readers.js";
@@ -13,9 +14,9 @@ import {
   readReaderKey,
   seal,
   sealDetached,
-  unseal,
+  unsealUnchecked,
 } from "../src/node/sealed.js";
-import { savedForms, vectors } from "./support/samples.js";
+import { REPOSITORY, savedForms, vectors } from "./support/samples.js";
 import { Testnet } from "./support/testnet.js";
 
 const { fromHex, fromUtf8, hex, op, verifyDisclosure } = sdk;
@@ -29,7 +30,7 @@ function open(one, stored = fromHex(one.stored)) {
   const client = { trust: { ledger: fromHex(one.ledger) } };
   const options = { [one.kind]: fromHex(one.name), box: one.box === null ? null : fromHex(one.box) };
   const own = one.keys.map((at) => keys[at]);
-  return unseal(client, stored, own, options);
+  return unsealUnchecked(client, stored, own, options);
 }
 
 test("each vector opens, or is refused, as the file says", async () => {
@@ -74,7 +75,7 @@ test("a key of the wrong kind gets an error that says so, and does not quote it"
     [() => readReaderKey(net.path("keys/client.pem")), /client.pem: .* a signing key/],
     [() => readReaderKey(secret), /takes the path/],
     [() => readReader(net.path("absent.pub")), /absent.pub: .* cannot be read/],
-    [() => ReaderKey.fromPem(encrypted), /no passphrase/],
+    [() => ReaderKey.fromPem(encrypted), /is encrypted; only readReaderKey/],
     [() => ReaderKey.fromPem(pub), /a public key/],
     [() => Reader.fromPem(secret), /a secret key/],
     [() => Reader.fromPem(signing.publicKey.export({ format: "pem", type: "spki" })), /a signing key/],
@@ -85,6 +86,14 @@ test("a key of the wrong kind gets an error that says so, and does not quote it"
     code: "Q0106",
     message: /^a text of \d+ characters is not a public key/,
   });
+});
+
+test("an encrypted reader key needs its passphrase", async () => {
+  const path = new URL("tests/ledgers/reader-key/encrypted.pem", REPOSITORY);
+  const key = await readReaderKey(path, { passphrase: "a long passphrase" });
+  assert.equal(key.public.toPem(), await readFile(new URL(`${path}.pub`), "utf8"));
+  await assert.rejects(readReaderKey(path), { code: "Q0301", message: /pass \{ passphrase/ });
+  await assert.rejects(readReaderKey(path, { passphrase: "another" }), { code: "Q0301", message: /is wrong/ });
 });
 
 test("a published reader is cached for 60 s, or until the client publishes", async (t) => {
@@ -123,7 +132,9 @@ test("the largest value is disclosed", async () => {
 test("a disclosure proves one value, and an error quotes none of it", async () => {
   const stored = await seal(ledger, "price 40", { key: "deal", readers: [keys[0].public] });
   const { receipt } = await ledger.execute([op.put("plain", "x"), op.put("deal", stored)]);
-  const text = JSON.stringify(await disclose(ledger, receipt, keys));
+  await assert.rejects(disclose(ledger, receipt, keys), { code: "Q0601", message: /wholeTransaction/ });
+  await disclose(ledger, (await ledger.putFor("deal", stored, 60_000)).receipt, keys);
+  const text = JSON.stringify(await disclose(ledger, receipt, keys, { wholeTransaction: true }));
   const proven = await verifyDisclosure(text, net.genesis);
   assert.deepEqual([fromUtf8(proven.name), fromUtf8(proven.value), proven.operation], ["deal", "price 40", 1]);
   const json = JSON.parse(text);

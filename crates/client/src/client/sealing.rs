@@ -1,6 +1,6 @@
 //! Seals, opens and discloses values.
 
-use super::Client;
+use super::{Client, Written};
 use crate::error::{ClientError, Error};
 use futures_util::future::try_join_all;
 use quorate_proof::Receipt;
@@ -8,7 +8,7 @@ use quorate_sealed::{
     Disclosure, DisclosureError, Draft, MAX_READERS, Name, Opened, Opener, Reader, ReaderKey, SealError,
     Sealed,
 };
-use quorate_types::PublicKey;
+use quorate_types::{PublicKey, StateKey};
 use std::collections::BTreeSet;
 
 /// Somebody for whom a value is sealed.
@@ -44,8 +44,8 @@ impl Client {
     /// let stored = client.seal(b"price 40", &name, &[bob.into(), own.public().into()]).await?;
     /// client.kv().put("deals/17", stored).await?.committed()?;
     ///
-    /// let stored = client.kv().value("deals/17").await?.unwrap_or_default();
-    /// assert_eq!(client.unseal(&stored, &name, &[own])?.value, b"price 40");
+    /// let opened = client.open("deals/17", &[own]).await?.expect("the key is set");
+    /// assert_eq!(opened.value, b"price 40");
     /// # Ok(())
     /// # }
     /// ```
@@ -93,11 +93,32 @@ impl Client {
         Ok(author.lend(move |author| draft.sign(author, is_detached)).await.map_err(ClientError::from)?)
     }
 
-    /// Opens what the ledger has `stored` under `name`, with any of `keys`. For a detached value, or one from
-    /// before a reopening, use an [`Opener`].
+    /// Reads the current value of `key`, and opens it with any of `keys` if its author could send at the block that
+    /// wrote it. `None` if the key is absent. For topics, lists, watches and histories, see [`Client::authors`].
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::read_current`] and [`super::Authors::open`].
+    pub async fn open(&self, key: impl AsRef<[u8]>, keys: &[ReaderKey]) -> Result<Option<Opened>, Error> {
+        let opener = Opener::new(self.trust().ledger(), keys);
+        self.open_with(key, &opener).await
+    }
+
+    /// Like [`Client::open`], for a detached value or one from before a reopening.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Client::open`].
+    pub async fn open_with(&self, key: impl AsRef<[u8]>, opener: &Opener) -> Result<Option<Opened>, Error> {
+        let key = key.as_ref();
+        let Some(found) = self.read_current(&[StateKey::Kv(key)]).await?.kv(0) else { return Ok(None) };
+        let written = Written::Block { height: found.height, sender: None };
+        self.authors().open(opener, &found.value, &Name::key(key), written).await.map(Some)
+    }
+
+    /// The same as [`Opener::open`].
     ///
     /// # Errors
     /// Fails in the same cases as [`Opener::open`].
+    #[deprecated(note = "this also opens what a revoked key has sealed: use `open`, or `authors().open`")]
     pub fn unseal(&self, stored: &[u8], name: &Name, keys: &[ReaderKey]) -> Result<Opened, Error> {
         Ok(Opener::new(self.trust().ledger(), keys).open(stored, name)?)
     }

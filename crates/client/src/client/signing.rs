@@ -127,6 +127,12 @@ impl Client {
         Ok(operations.to_payload())
     }
 
+    /// How many bytes a key and its value, or a topic's name and its entry, can have together in one transaction.
+    pub fn value_room(&self) -> usize {
+        let put = quorate_types::Operation::Put { key: Vec::new(), value: Vec::new() };
+        self.room_after(operation::APP, Operations(vec![put]).to_payload())
+    }
+
     /// How many bytes of operations fit into one transaction.
     pub(crate) fn payload_room(&self) -> usize {
         self.room_after(operation::APP, Operations::default().to_payload())

@@ -7,7 +7,7 @@ use crate::gateways::{Api, Pool};
 use futures_util::future::BoxFuture;
 use quorate_api::{header_from, v1};
 use quorate_crypto::last_linked;
-use quorate_types::Header;
+use quorate_types::{BlockCertificate, Header, ReplicaId};
 use std::time::{Duration, Instant};
 use tonic::{Response, Status};
 
@@ -62,16 +62,25 @@ impl Offer {
         if block.certificate.is_some() {
             return Ok(block);
         }
-        let certificate = self.chain.last().and_then(|last| last.certificate.as_ref());
-        let certificate = certificate.ok_or("it sends headers without certificates")?;
-        let decoded = |link: &v1::CertifiedHeader| header_from(link.header.as_ref()?).ok();
-        let links: Option<Vec<Header>> = self.chain.iter().skip(1).map(decoded).collect();
-        let links = links.filter(|links| last_linked(&block.header, links).is_some());
-        let links = links.ok_or("its headers do not lead from the block to a certificate")?;
-        let certificate = certificate_of(pool, links.last().unwrap_or(&block.header), certificate)?;
-        block.certificate = links.is_empty().then_some(certificate);
+        let certificate = certificate_after(pool, &block.header, &self.chain)?;
+        block.certificate = (self.chain.len() == 1).then_some(certificate);
         Ok(block)
     }
+}
+
+/// Checks that `chain`, which begins with `header`, leads to a valid certificate.
+fn certificate_after(
+    pool: &Pool,
+    header: &Header,
+    chain: &[v1::CertifiedHeader],
+) -> Result<(BlockCertificate, Vec<ReplicaId>), String> {
+    let certificate = chain.last().and_then(|last| last.certificate.as_ref());
+    let certificate = certificate.ok_or("it sends headers without certificates")?;
+    let decoded = |link: &v1::CertifiedHeader| header_from(link.header.as_ref()?).ok();
+    let links: Option<Vec<Header>> = chain.iter().skip(1).map(decoded).collect();
+    let links = links.filter(|links| last_linked(header, links).is_some());
+    let links = links.ok_or("its headers do not lead from the block to a certificate")?;
+    certificate_of(pool, links.last().unwrap_or(header), certificate)
 }
 
 /// The headers from `height` to the first certified one, or more than `most_links` without one.
@@ -107,5 +116,30 @@ pub(crate) fn read_block(pool: &Pool, height: u64) -> BoxFuture<'_, Result<Verif
     Box::pin(async move {
         let (ask, check) = (|api| Offer::ask(pool, api, height), |offer: Offer| offer.check(pool, height));
         Ok(pool.first_valid(&pool.proven_delay, ask, Offer::certified, check).await?.1)
+    })
+}
+
+/// Reads the header at `height`, for which a client needs no right to read the block.
+pub(crate) fn read_header(pool: &Pool, height: u64) -> BoxFuture<'_, Result<Header, ClientError>> {
+    struct Chain(Vec<v1::CertifiedHeader>);
+    fn certified(chain: &Chain) -> Option<&v1::Header> {
+        chain.0.last()?.header.as_ref()
+    }
+    Box::pin(async move {
+        let most_links = pool.root().genesis().parameters.most_links();
+        let ask = |mut api: Api| async move {
+            let chain = chain_from(&mut api, height, most_links).await?.map(Chain).map(Response::new);
+            chain.ok_or_else(|| {
+                Status::failed_precondition(format!("it has no certificate for block {height}"))
+            })
+        };
+        let check = |Chain(chain): Chain| {
+            let header = chain.first().and_then(|first| header_from(first.header.as_ref()?).ok());
+            let header =
+                header.filter(|its| its.height.get() == height && its.ledger == pool.root().ledger());
+            let header = header.ok_or("it is not the requested header")?;
+            certificate_after(pool, &header, &chain).map(|_| header)
+        };
+        Ok(pool.first_valid(&pool.proven_delay, ask, certified, check).await?.1)
     })
 }

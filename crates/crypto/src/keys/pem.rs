@@ -15,6 +15,22 @@ const LINE: usize = 64;
 
 /// Reads the first private key in `text`.
 pub(super) fn read(text: &str, name: &str, passphrase: Option<&str>) -> Result<KeypairBytes, KeyError> {
+    KeypairBytes::from_pkcs8_der(&private_der_in(text, name, passphrase)?).map_err(|error| match error {
+        Error::PublicKey(_) => KeyError::OtherAlgorithm(name.to_owned()),
+        _ => KeyError::Damaged(name.to_owned()),
+    })
+}
+
+/// The DER of the first private key in `text`, whatever its algorithm, and decrypted if need be. Errors call the
+/// file `name`.
+///
+/// # Errors
+/// If the text has no key in PKCS#8, or the passphrase is missing or wrong.
+pub fn private_der_in(
+    text: &str,
+    name: &str,
+    passphrase: Option<&str>,
+) -> Result<Zeroizing<Vec<u8>>, KeyError> {
     let (label, digits) = find(text, LABEL).ok_or_else(|| KeyError::NotAKeyFile(name.to_owned()))?;
     if label != LABEL && label != ENCRYPTED_LABEL {
         return Err(KeyError::OtherFormat(name.to_owned(), label.to_owned()));
@@ -23,10 +39,7 @@ pub(super) fn read(text: &str, name: &str, passphrase: Option<&str>) -> Result<K
     let strict = strict(label, digits.ok_or_else(damaged)?);
     let (_, document) = SecretDocument::from_pem(&strict).map_err(|_| damaged())?;
     if label == LABEL {
-        return KeypairBytes::from_pkcs8_der(document.as_bytes()).map_err(|error| match error {
-            Error::PublicKey(_) => KeyError::OtherAlgorithm(name.to_owned()),
-            _ => damaged(),
-        });
+        return Ok(document.to_bytes());
     }
     let passphrase = passphrase.ok_or_else(|| KeyError::Encrypted(name.to_owned()))?;
     let encrypted =
@@ -56,7 +69,7 @@ fn decrypt(
     encrypted: &EncryptedPrivateKeyInfoRef<'_>,
     passphrase: &str,
     name: &str,
-) -> Result<KeypairBytes, KeyError> {
+) -> Result<Zeroizing<Vec<u8>>, KeyError> {
     use pkcs8::pkcs5::Error as Cause;
     let wrong = || KeyError::WrongPassphrase(name.to_owned());
     let plain = encrypted.decrypt(passphrase).map_err(|error| match error {
@@ -67,7 +80,7 @@ fn decrypt(
     // Check that the result parses as a key. About one time in 256, decryption with a wrong
     // passphrase appears to succeed but yields random bytes.
     PrivateKeyInfoRef::try_from(plain.as_bytes()).map_err(|_| wrong())?;
-    KeypairBytes::from_pkcs8_der(plain.as_bytes()).map_err(|_| KeyError::OtherAlgorithm(name.to_owned()))
+    Ok(plain.to_bytes())
 }
 
 /// Reads the first public key in `text`, if it is one of Ed25519.

@@ -73,6 +73,11 @@ pub enum DisclosureError {
     /// No operation was chosen, and this many have a sealed value.
     #[error("{0} operations of the transaction have a sealed value, but exactly one must")]
     Ambiguous(usize),
+    /// The receipt would show this many other operations, which the caller has not allowed.
+    #[error(
+        "the receipt would also show {0} of the transaction's other operations, with their names and values"
+    )]
+    OtherOperations(usize),
     /// The sealed value is invalid, or has other contents.
     #[error("{0}")]
     Sealed(#[from] SealError),

@@ -28,6 +28,14 @@ pub enum SealError {
     /// The contents differ from what the author has committed to.
     #[error("the contents do not match the author's commitment")]
     Contents,
+    /// The author's key was removed, frozen, expired or not registered when the value was written.
+    #[error("its author's key could not send when the value was written")]
+    Revoked,
+    /// The author's key has been unable to send, and what would date the write is missing or out of reach.
+    #[error(
+        "its author's key has been unable to send, and nothing proves that it could when the value was written"
+    )]
+    Undated,
     /// There are this many readers, which is too few or too many.
     #[error("a value needs 1 to {MAX_READERS} readers, but this one has {0}")]
     Readers(usize),

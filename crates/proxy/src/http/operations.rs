@@ -4,6 +4,7 @@
 use super::bytes::{join, needed, split};
 use super::problem::Problem;
 use quorate_api::json::revision;
+use quorate_client::sealed::is_sealed;
 use quorate_client::{Lease, Operation, OperationOutput, public_key_to_text};
 use quorate_types::lease::Holder;
 use quorate_types::limits::MAX_OPERATIONS;
@@ -35,6 +36,9 @@ pub(super) struct Flat {
     expect: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     expect_hex: Option<String>,
+    /// Lets `cas` replace a sealed value by one that every member can read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plain: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     topic: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -104,6 +108,16 @@ impl Flat {
                 ));
             }
         };
+        if let Operation::Cas { expected, value, .. } = &operation
+            && own.plain.take() != Some(true)
+            && expected.as_deref().is_some_and(is_sealed)
+            && !is_sealed(value)
+        {
+            return Err(Problem::input(
+                "a plain value would replace a sealed one, and every member could read it",
+            )
+            .fix("call `seal` first; or publish the value: add `\"plain\": true` to the operation"));
+        }
         match own.first_left() {
             Some("lasts_ms") => Err(Problem::input(format!("`{}` takes no `lasts_ms`", own.op))
                 .fix("to give a key a lifetime, add the operation `expire` after the one that writes it")),
@@ -122,6 +136,7 @@ impl Flat {
             ("entry", either(&self.entry, &self.entry_hex)),
             ("name", either(&self.name, &self.name_hex)),
             ("about", either(&self.about, &self.about_hex)),
+            ("plain", self.plain.is_some()),
             ("holder", self.holder.is_some()),
             ("fence", self.fence.is_some()),
             ("lasts_ms", self.lasts_ms.is_some()),

@@ -1,4 +1,4 @@
-//! `seal` and `open`, which turn bytes into bytes, and write nothing.
+//! `seal` and `open`, which write nothing.
 
 use super::Service;
 use super::body::{Json, Text};
@@ -6,8 +6,8 @@ use super::bytes::{join, needed, split};
 use super::problem::Problem;
 use axum::extract::State;
 use axum::http::StatusCode;
-use quorate_client::sealed::{MAX_READERS, Name, Opened, Opener, Reader, Recipient, SealError};
-use quorate_client::{Error, ErrorCode, LedgerId, PublicKey, public_key_from_text, public_key_to_text};
+use quorate_client::sealed::{MAX_READERS, Name, Opened, Opener, Reader, Recipient, SealError, Written};
+use quorate_client::{Error, ErrorCode, LedgerId, StateKey, public_key_from_text, public_key_to_text};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use utoipa::ToSchema;
@@ -16,10 +16,10 @@ use utoipa::ToSchema;
 const MAX_OPEN_BYTES: usize = 2 * super::body::MAX_BYTES + (1 << 20);
 /// Each costs the check of a signature.
 const MAX_SEALED_ON: usize = 64;
-/// How long `seal` waits for its turn.
+/// How long a call waits for its turn.
 const TURN_LIMIT: Duration = Duration::from_secs(5);
-/// How long `open` waits for the proof of an author's rights.
-const RIGHTS_LIMIT: Duration = Duration::from_secs(2);
+/// How long `open` may take to check an author.
+const CHECK_LIMIT: Duration = Duration::from_secs(30);
 
 /// Give `key` or `topic`. The value opens under no other name.
 #[derive(Deserialize, ToSchema)]
@@ -53,6 +53,7 @@ pub(super) struct SealedValue {
 /// The proxy's key is the author. Each call gives other bytes.
 #[utoipa::path(post, path = "/seal", request_body = SealRequest, responses(
     (status = 200, description = "The sealed value", body = SealedValue),
+    (status = 413, description = "The sealed value fits into no transaction, and is not detached"),
     (status = 422, description = "A client among the readers has no valid reader key"),
 ))]
 pub(super) async fn seal(State(service): State<Service>, body: Text) -> Result<Json<SealedValue>, Problem> {
@@ -68,6 +69,14 @@ pub(super) async fn seal(State(service): State<Service>, body: Text) -> Result<J
     } else {
         (client.seal(&value, &name, &readers).await.map_err(not_sealed)?, None)
     };
+    let (size, most) = (stored.len() + name.bytes().len(), client.value_room());
+    if size > most {
+        let why = format!(
+            "once it is sealed, the value has {size} bytes with its name; a transaction has room for {most}"
+        );
+        return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, ErrorCode::TooLarge, why)
+            .fix("keep the encrypted value out of the ledger: add `\"detached\": true`"));
+    }
     Ok(Json(SealedValue { stored_hex: hex::encode(stored), box_hex: boxed.map(hex::encode) }))
 }
 
@@ -114,9 +123,11 @@ pub(super) struct OpenRequest {
     key_hex: Option<String>,
     topic: Option<String>,
     topic_hex: Option<String>,
-    /// The value or the entry, as the ledger has it.
+    /// The value or the entry, as the ledger has it. Without it, the proxy reads the current value of `key`.
     stored: Option<String>,
     stored_hex: Option<String>,
+    /// The index of the entry. It saves a search of the topic if the author's key has been revoked since.
+    index: Option<u64>,
     /// The box of a detached value.
     box_hex: Option<String>,
     /// The ids of ledgers from which this one was reopened, and on which the value may be sealed.
@@ -130,22 +141,23 @@ pub(super) struct OpenedValue {
     value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_hex: Option<String>,
-    /// The key that has sealed the value, at an unknown time. Any key can seal, also one that is revoked or was
-    /// never registered. So compare it with the keys that you accept, and check `author_may_send`.
+    /// The key that has sealed the value. It could send when the value was written. Compare it with the keys that
+    /// you accept.
     author: String,
-    /// Whether the author's key may send transactions now, as a current read proves. Absent if the proxy cannot
-    /// prove that within 2 s.
+    // Until 0.6: the manual of 0.4.0 has programs refuse an answer without this.
+    /// Always true, and only in the answer to `stored`. Do not use it.
     #[serde(skip_serializing_if = "Option::is_none")]
     author_may_send: Option<bool>,
     /// The same in all copies of this sealed value, so it shows a replay.
     commitment: String,
 }
 
-/// Opens a sealed value with the proxy's reader keys, and proves whether its author may still send
+/// Opens a sealed value with the proxy's reader keys, if its author could send when it was written
 #[utoipa::path(post, path = "/open", request_body = OpenRequest, responses(
     (status = 200, description = "The value and its author", body = OpenedValue),
     (status = 403, description = "The proxy has no reader key, or the request seems to come from a web page"),
-    (status = 422, description = "The value is plain or damaged, or sealed for another name or other readers"),
+    (status = 404, description = "The key is not set"),
+    (status = 422, description = "The value is plain or damaged, or sealed for another name, for other readers, or by a revoked key"),
 ))]
 pub(super) async fn open(
     State(service): State<Service>,
@@ -156,41 +168,62 @@ pub(super) async fn open(
         return Err(Problem::new(StatusCode::FORBIDDEN, ErrorCode::BadKey, why)
             .fix("start the proxy with --open FILE; everybody whom it admits can then open values"));
     }
+    let turn = tokio::time::timeout(TURN_LIMIT, service.0.authors.acquire()).await;
+    let _turn = turn.map_err(|_| Problem::busy("too many values wait to be opened"))?;
+    let (client, own) = (&service.0.client, service.clone());
+    let (opener, name, given, index) = blocking(&service, move || parsed(&own, body.parse()?)).await?;
+    let author_may_send = given.is_some().then_some(true);
+    let (stored, written) = match (given, &name, index) {
+        (Some(stored), Name::Topic(_), Some(index)) => (stored, Written::Entry { index, height: 0 }),
+        (Some(stored), _, None) => (stored, Written::Unknown),
+        (None, Name::Key(key), None) => {
+            let found = client.read_current(&[StateKey::Kv(key)]).await?.kv(0);
+            let absent = || Problem::new(StatusCode::NOT_FOUND, ErrorCode::NotFound, "the key is not set");
+            let found = found.ok_or_else(absent)?;
+            (found.value, Written::Block { height: found.height, sender: None })
+        }
+        (_, Name::Key(_), _) => return Err(Problem::input("`index` is only for the entry of a topic")),
+        _ => return Err(Problem::input("give the topic's entry in `stored_hex`")),
+    };
+    let open = move || Ok((opener.open(&stored, &name).map_err(not_opened)?, stored, name));
+    let (Opened { value, author, commitment, .. }, stored, name) = blocking(&service, open).await?;
+    let mut authors = client.authors();
+    let checked = tokio::time::timeout(CHECK_LIMIT, authors.check(&stored, &name, written)).await;
+    let late = |_| {
+        Problem::busy("the author could not be checked in time")
+            .fix("send the same request again later; for an entry, add its `index`")
+    };
+    checked.map_err(late)?.map_err(|error| match error {
+        Error::Sealed(error) => not_opened(error),
+        other => other.into(),
+    })?;
+    let ((value, value_hex), author) = (split(value), public_key_to_text(&author));
+    Ok(Json(OpenedValue { value, value_hex, author, author_may_send, commitment: hex::encode(commitment.0) }))
+}
+
+async fn blocking<T: Send + 'static>(
+    service: &Service,
+    work: impl FnOnce() -> Result<T, Problem> + Send + 'static,
+) -> Result<T, Problem> {
     let turn = service.0.verifying.clone().acquire_owned().await;
-    let opening = service.clone();
     let done = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        opened(&opening, body.parse()?)
+        work()
     });
-    let Opened { value, author, commitment, .. } =
-        done.await.map_err(|_| Problem::busy("it is stopping"))??;
-    let (value, value_hex) = split(value);
-    let author_may_send = may_send(&service, author).await;
-    Ok(Json(OpenedValue {
-        value,
-        value_hex,
-        author: public_key_to_text(&author),
-        author_may_send,
-        commitment: hex::encode(commitment.0),
-    }))
+    done.await.map_err(|_| Problem::busy("it is stopping"))?
 }
 
-/// Does not wait for a turn, since each caller holds an opened value.
-async fn may_send(service: &Service, author: PublicKey) -> Option<bool> {
-    let _turn = service.0.authors.try_acquire().ok()?;
-    let access = service.0.client.access();
-    let rights = tokio::time::timeout(RIGHTS_LIMIT, access.rights(author)).await;
-    Some(rights.ok()?.ok()?.may_send())
-}
+/// How to open, the name, the stored bytes and the index.
+type Asked = (Opener, Name, Option<Vec<u8>>, Option<u64>);
 
-fn opened(service: &Service, request: OpenRequest) -> Result<Opened, Problem> {
-    let OpenRequest { key, key_hex, topic, topic_hex, stored, stored_hex, box_hex, sealed_on } = request;
+fn parsed(service: &Service, request: OpenRequest) -> Result<Asked, Problem> {
+    let OpenRequest { key, key_hex, topic, topic_hex, stored, stored_hex, index, box_hex, sealed_on } =
+        request;
     let name = name(join("key", key, key_hex)?, join("topic", topic, topic_hex)?)?;
-    let stored = needed("stored", stored, stored_hex)?;
     let opener = Opener::new(service.0.client.trust().ledger(), &service.0.reader_keys);
     let opener = ledger_ids(&sealed_on)?.into_iter().fold(opener, Opener::sealed_on);
     let opener = join("box", None, box_hex)?.into_iter().fold(opener, Opener::with_box);
-    opener.open(&stored, &name).map_err(not_opened)
+    Ok((opener, name, join("stored", stored, stored_hex)?, index))
 }
 
 /// Reads the field `sealed_on`.
@@ -212,6 +245,10 @@ fn not_opened(error: SealError) -> Problem {
         }
         SealError::NotAReader => {
             "give the proxy your earlier reader keys too; or ask a reader to write it again"
+        }
+        SealError::Revoked => "do not trust it; to see who has written it: quorate history --help",
+        SealError::Undated => {
+            "do not trust it yet; if its author has written it, a proxy that may read all blocks opens it"
         }
         _ => "ask its writer to write it again",
     };

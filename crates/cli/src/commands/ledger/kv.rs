@@ -7,7 +7,7 @@ mod watch;
 use crate::checks::{has_keys, named};
 use crate::commands::ledger::bulk::{self, Import};
 use crate::commands::ledger::history::{self, History, Range};
-use crate::commands::ledger::sealing::{Open, Seal};
+use crate::commands::ledger::sealing::{Seal, WatchOpen};
 use crate::context::Context;
 use crate::failure::Result;
 use crate::options::duration;
@@ -86,6 +86,9 @@ pub(crate) enum Kv {
         /// Set the key only if it does not exist yet
         #[arg(long)]
         expect_absent: bool,
+        /// Replace a sealed value by one that every member can read
+        #[arg(long, conflicts_with = "readers")]
+        plain: bool,
         #[command(flatten)]
         seal: Seal,
         #[command(flatten)]
@@ -136,7 +139,7 @@ pub(crate) enum Kv {
         #[command(flatten)]
         watch: Watch,
         #[command(flatten)]
-        open: Open,
+        open: WatchOpen,
         /// Write only the new values, byte for byte, with nothing between them
         #[arg(long)]
         raw: bool,
@@ -194,13 +197,24 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
             let written = write(context, &how, fence.before([delete])?);
             written.await.map(|committed| print(context, &KV_DELETE, &committed))
         }
-        Kv::Cas { name, value, file, expect, expect_file, expect_absent: _, seal, fence, write: how } => {
+        Kv::Cas {
+            name,
+            value,
+            file,
+            expect,
+            expect_file,
+            expect_absent: _,
+            plain,
+            seal,
+            fence,
+            write: how,
+        } => {
             let expected = match expect_file {
                 Some(path) => Some(values::read(&path)?),
                 None => expect.map(OsString::into_vec),
             };
             let (key, value) = (key(name)?, seal.value(value, file.as_deref())?);
-            seal.check_cas(context, expected.as_deref(), &value)?;
+            seal.check_cas(expected.as_deref(), &value, plain)?;
             let written = seal.write(context, &how, (Name::key(&key[..]), value), |value| {
                 fence.before([Operation::Cas { key, expected, value }])
             });

@@ -1,7 +1,7 @@
 //! `quorate reader`: makes and publishes the keys that open sealed values.
 
 use crate::checks::has_keys;
-use crate::commands::ledger::sealing::look_up;
+use crate::commands::ledger::sealing::{look_up, reader_key};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
@@ -23,7 +23,8 @@ use utoipa::ToSchema;
 pub(crate) enum Command {
     /// Create a reader key in FILE, and its public half in FILE.pub
     ///
-    /// Back the key up: without it, nobody can open what was sealed for it. It has no passphrase.
+    /// Back the key up: without it, nobody can open what was sealed for it. With
+    /// --passphrase-file, the key is encrypted.
     New {
         /// File to write the key to
         #[arg(long, value_name = "FILE")]
@@ -47,7 +48,7 @@ pub(crate) enum Command {
 pub(super) fn run(context: &Context, command: &Command) -> Result {
     match command {
         Command::New { out } => new(context, out),
-        Command::Publish { file } => online(publish(context, &ReaderKey::read_file(file)?)),
+        Command::Publish { file } => online(publish(context, &reader_key(context, file)?)),
         Command::Show { reader } => online(show(context, reader)),
     }
 }
@@ -59,11 +60,15 @@ fn new(context: &Context, out: &Path) -> Result {
     if let Some(taken) = [out, &public].into_iter().find(|path| path.symlink_metadata().is_ok()) {
         return Err(KeyError::Exists(taken.display().to_string()).into());
     }
-    for (path, text, mode) in [(out, &*key.to_pem(), SECRET), (&public, &key.public().to_pem(), PUBLIC)] {
+    let secret = match context.passphrase()? {
+        Some(words) if words.is_empty() => {
+            return Err(KeyError::EmptyPassphrase(out.display().to_string()).into());
+        }
+        Some(words) => key.to_encrypted_pem(&words),
+        None => key.to_pem(),
+    };
+    for (path, text, mode) in [(out, &*secret, SECRET), (&public, &key.public().to_pem(), PUBLIC)] {
         safe_files::create(path, text.as_bytes(), mode).map_err(|error| Failure::io(path, &error))?;
-    }
-    if context.global.passphrase_file.is_some() {
-        context.output.note("warning: the passphrase does not protect a reader key");
     }
     let (fingerprint, out, public) =
         (key.public().fingerprint().to_string(), out.display(), public.display());
@@ -139,17 +144,17 @@ impl Rotation {
 
     /// The new key signs only a reader key whose `file` the user has, because a thief of the old key may have
     /// published the one in the ledger.
-    pub(crate) async fn plan(client: &Client, file: Option<&Path>) -> Result<Self> {
+    pub(crate) async fn plan(context: &Context, client: &Client, file: Option<&Path>) -> Result<Self> {
         let published = async {
             let [name, _] = client.publication(client.public_key().ok_or(ClientError::NoKey)?).await?.keys();
             client.kv().value(name).await
         };
         let Some(file) = file else {
-            // A rotation needs no current read, so it must not fail or wait long for a warning.
+            // A rotation needs no current read, so it must not fail or wait long for advice.
             let found = tokio::time::timeout(Duration::from_secs(2), published).await;
             return Ok(if matches!(found, Ok(Ok(Some(_)))) { Self::Voids } else { Self::NonePublished });
         };
-        let reader = ReaderKey::read_file(file)?.public();
+        let reader = reader_key(context, file)?.public();
         if published.await? == Some(reader.to_bytes()) {
             return Ok(Self::SignsAnew(reader));
         }
@@ -167,10 +172,10 @@ impl Rotation {
         match self {
             Self::NonePublished => {}
             Self::Voids => {
-                context
-                    .output
-                    .loud()
-                    .note(format!("warning: nobody can seal for this client now; {}", Self::PUBLISH));
+                context.output.loud().note(format!(
+                    "next: nobody can seal for this client until it publishes again; {}",
+                    Self::PUBLISH
+                ));
             }
             Self::SignsAnew(reader) => {
                 let published = async { Ok(context.client(None).await?.publish_reader(&reader).await?) };

@@ -54,10 +54,13 @@ pub(crate) enum Command {
         #[command(flatten)]
         whole: Whole,
     },
-    /// Prove a sealed value to somebody who is not among its readers, offline
+    /// Prove a sealed value to somebody who is not among its readers
     ///
     /// Prints a disclosure: the receipt, with the value that its transaction has written or read. Whoever has
     /// that and the genesis can read the value and verify it. It opens no other sealed value.
+    ///
+    /// The receipt of the author's own write needs no gateway. For any other, the command proves that the author
+    /// could send when the value was written.
     #[command(
         mut_arg("open", |open| open.required(true)),
         after_help = "Example:\n  quorate kv put deals/17 40 --for bob --receipt r.json\n  quorate receipt \
@@ -69,6 +72,9 @@ pub(crate) enum Command {
         /// Which operation, from 0. Needed if several have a sealed value
         #[arg(long, value_name = "INDEX")]
         operation: Option<u32>,
+        /// Also hand over the transaction's other operations, with their names and values
+        #[arg(long)]
+        whole_transaction: bool,
         #[command(flatten)]
         open: Open,
         #[command(flatten)]
@@ -115,8 +121,8 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
         Command::Verify { file, notarised, sealed_on, whole } => {
             verify(context, file, notarised.as_deref(), &sealed_on.sealed_on, whole)
         }
-        Command::Disclose { file, operation, open, whole } => {
-            disclosure::disclose(context, file, open, *operation, whole)
+        Command::Disclose { file, operation, whole_transaction, open, whole } => {
+            disclosure::disclose(context, file, open, (*operation, *whole_transaction), whole)
         }
         Command::Show { file } => show(context, file),
     }

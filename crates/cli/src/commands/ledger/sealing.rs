@@ -1,13 +1,11 @@
 //! The options with which commands seal and open values.
 
-mod authors;
 mod failures;
 mod open;
 mod seal;
 mod watch;
 
-pub(crate) use authors::Authors;
 pub(crate) use failures::does_not_open;
-pub(crate) use open::{Item, Open, Opening, SealedBy, SealedOn, Sealing};
+pub(crate) use open::{Item, Open, Opening, SealedBy, SealedOn, Sealing, reader_key};
 pub(crate) use seal::{Seal, look_up};
-pub(crate) use watch::Checks;
+pub(crate) use watch::{Checks, WatchOpen};

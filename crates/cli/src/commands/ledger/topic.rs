@@ -8,7 +8,7 @@ use crate::archive::with_old_entries;
 use crate::checks::{has_keys, named};
 use crate::commands::ledger::bulk::{self, Lines};
 use crate::commands::ledger::history::{self, History, Range};
-use crate::commands::ledger::sealing::{Open, Seal};
+use crate::commands::ledger::sealing::{Open, Seal, WatchOpen};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::outcome::{Fence, Write, line};
@@ -95,7 +95,7 @@ pub(crate) enum Topic {
         #[command(flatten)]
         watch: Watch,
         #[command(flatten)]
-        open: Open,
+        open: WatchOpen,
         /// Write only the entries, byte for byte, with nothing between them
         #[arg(long)]
         raw: bool,
@@ -156,7 +156,7 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             has_keys(&client).await?;
             let read = Read {
                 context,
-                opening: open.read(client.trust().ledger())?,
+                opening: open.read(context, client.trust().ledger())?,
                 client,
                 topic: topic.into_vec(),
                 since,

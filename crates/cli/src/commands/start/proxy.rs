@@ -5,6 +5,7 @@ mod cache;
 mod ports;
 
 use self::ports::Ports;
+use crate::commands::ledger::sealing::reader_key;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::runtime;
@@ -205,7 +206,7 @@ pub(super) fn run(context: &Context, options: &Proxy) -> Result<u8> {
 
 async fn serve(context: &Context, proxy: &Proxy) -> Result<u8> {
     let history_bytes = proxy.history_mib.saturating_mul(1 << 20);
-    let reader_keys = proxy.open.iter().map(ReaderKey::read_file).collect::<Result<Vec<_>, _>>()?;
+    let reader_keys = proxy.open.iter().map(|path| reader_key(context, path)).collect::<Result<Vec<_>>>()?;
     let mut ports = proxy.ports.open().await?;
     ports.etcd.splits_deletes = proxy.split_deletes;
     let options = Options { scope: proxy.scope.clone(), history_bytes };

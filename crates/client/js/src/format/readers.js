@@ -41,8 +41,11 @@ function keyAfter(document, before, length) {
   );
 }
 
-/** The secret in the contents of a reader key's file. @param {FileContents} contents */
-export function secretFromPem(contents) {
+/**
+ * The secret in the contents of a reader key's file.
+ * @param {FileContents} contents @param {(document: Uint8Array) => Uint8Array} [decrypt]
+ */
+export function secretFromPem(contents, decrypt) {
   const text = keyFileText(contents);
   if (!text.includes("PRIVATE KEY-----")) {
     if (/^\s*(agent:|qpk1)/m.test(text)) throw unusable(SIGNING_KEY);
@@ -51,8 +54,9 @@ export function secretFromPem(contents) {
     throw unusable("its contents are no reader key in PEM, as `quorate reader new` writes");
   }
   const { isEncrypted, document } = findKeyDocument(text);
-  if (isEncrypted) throw unusable("it is encrypted, but reader keys have no passphrase; it may be a signing key");
-  return keyAfter(document, BEFORE_SECRET, READER_SECRET_BYTES);
+  if (!isEncrypted) return keyAfter(document, BEFORE_SECRET, READER_SECRET_BYTES);
+  if (!decrypt) throw unusable("it is encrypted; only readReaderKey(path, { passphrase }) in Node.js can read it");
+  return keyAfter(decrypt(document), BEFORE_SECRET, READER_SECRET_BYTES);
 }
 
 /** @param {Uint8Array} secret */

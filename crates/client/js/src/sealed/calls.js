@@ -1,10 +1,11 @@
 // Seals, opens and discloses values for a client.
 
 import { InputError } from "../errors.js";
-import { asBytes, asU64, hex } from "../format/bytes.js";
-import { keyBytes, topicBytes } from "../format/operations.js";
+import { asBytes, asU64, equal, hex } from "../format/bytes.js";
+import { decodeOperations, keyBytes, topicBytes } from "../format/operations.js";
 import { CALL, checkOptions } from "../format/options.js";
 import { Reader } from "../format/readers.js";
+import { readOutputs } from "../format/results.js";
 import {
   MAX_READERS,
   MAX_SEALED_VALUE_BYTES,
@@ -18,7 +19,8 @@ import { senderOf } from "../ledger/client.js";
 import { Disclosure, carriedValues, heldValue, undisclosed } from "../proof/disclosure.js";
 import { Receipt } from "../proof/receipt.js";
 import { Trust } from "../proof/trust.js";
-import { makeBox, open } from "./box.js";
+import { checkStored, checkWrite } from "./authors.js";
+import { makeBox, open as openBox } from "./box.js";
 import { ReaderKey } from "./keys.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
@@ -99,19 +101,63 @@ export function sealDetached(ledger, value, options) {
 }
 
 /**
- * Opens a value with any of `keys`. Name the key or topic that you have asked for, not one that an answer names.
- * Anybody can seal, so check the `author`.
+ * Reads the current value of `key`, and opens it with any of `keys` if its author could send at the block that wrote it.
+ * Null if the key is absent. Anybody can seal, so check that you expect the `author`.
+ * @param {LedgerClient} ledger @param {BytesLike} key @param {readonly ReaderKey[]} keys
+ * @param {OpenOptions & CallOptions} [options]
+ */
+export async function open(ledger, key, keys, options = {}) {
+  checkOptions(options, ["box", "sealedOn", ...CALL]);
+  const [where, core] = [{ ...toOpen(ledger, keys, options), place: placeOf({ key }) }, ledger["core"]];
+  const { value: stored, revision } = await ledger.get(key, { signal: options.signal, timeoutMs: options.timeoutMs });
+  if (!stored || !revision) return null;
+  const { value, author, commitment } = await openBox(stored, keys, where);
+  await core.within(options, (signal) => checkWrite(core, author, { height: revision.height }, signal));
+  return withJson({ value, author, commitment });
+}
+
+/**
+ * Like `open`, for a value that you have from a list, a topic, a watch or a history. Name the key or topic that you have
+ * asked for, not one that an answer names. The `index` of an entry saves a search if its author has been revoked since.
  * @param {LedgerClient} ledger
  * @param {Uint8Array | null} stored Null, the value of an absent key, is an error.
  * @param {readonly ReaderKey[]} keys
- * @param {Name & OpenOptions} options
+ * @param {Name & OpenOptions & CallOptions & {index?: bigint | number}} options
  */
 export async function unseal(ledger, stored, keys, options) {
+  checkOptions(options, ["key", "topic", "index", "box", "sealedOn", ...CALL]);
+  const { index = null, signal, timeoutMs, ...others } = options;
+  const [place, core] = [placeOf(options), ledger?.["core"]];
+  if (index !== null && place.kind !== "topic") throw new InputError("`index` is only for the entry of a topic");
+  const opened = await unsealUnchecked(ledger, stored, keys, others);
+  const bytes = asBytes(/** @type {Uint8Array} */ (stored), "the stored value");
+  const value = { place, stored: bytes, index: index === null ? null : asU64(index, "index") };
+  await core.within({ signal, timeoutMs }, (signal) => checkStored(core, opened.author, value, signal));
+  return opened;
+}
+
+/**
+ * Like `unseal`, but asks no gateway, and so also opens what a revoked key has sealed.
+ * @param {LedgerClient} ledger @param {Uint8Array | null} stored @param {readonly ReaderKey[]} keys
+ * @param {Name & OpenOptions} options
+ */
+export async function unsealUnchecked(ledger, stored, keys, options) {
   checkOptions(options, ["key", "topic", "box", "sealedOn"]);
   const where = { ...toOpen(ledger, keys, options), place: placeOf(options) };
   if (stored === null) throw new InputError("there is no value to open");
-  const { value, author, commitment } = await open(asBytes(stored, "the stored value"), keys, where);
+  const { value, author, commitment } = await openBox(asBytes(stored, "the stored value"), keys, where);
   return withJson({ value, author, commitment });
+}
+
+/**
+ * How many operations beside the disclosed one show data. A fence, or the value's own lifetime, does not.
+ * @param {Uint8Array} payload @param {number} operation @param {Place} place
+ */
+function othersIn(payload, operation, { kind, name }) {
+  return decodeOperations(payload).filter(
+    (one, at) =>
+      at !== operation && one.kind !== "guard" && !(one.kind === "expire" && kind === "key" && equal(one.key, name)),
+  ).length;
 }
 
 /** @param {import("../proof/receipt.js").VerifiedReceipt} receipt */
@@ -126,14 +172,16 @@ function onlySealed(receipt) {
 }
 
 /**
- * The proof of what a transaction has written or read, for someone without a reader key. It shows the whole transaction.
+ * The proof of what a transaction has written or read, for someone without a reader key. It shows the whole transaction,
+ * so one with other operations needs `wholeTransaction`.
  * @param {LedgerClient} ledger
  * @param {Receipt} receipt That of a write, or of an `ordered` read.
  * @param {readonly ReaderKey[]} keys
- * @param {OpenOptions & {operation?: number | null}} [options] Without `operation`, exactly one must have a sealed value.
+ * @param {OpenOptions & CallOptions & {operation?: number | null, wholeTransaction?: boolean}} [options]
+ *   Without `operation`, exactly one must have a sealed value.
  */
 export async function disclose(ledger, receipt, keys, options = {}) {
-  checkOptions(options, ["operation", "box", "sealedOn"]);
+  checkOptions(options, ["operation", "wholeTransaction", "box", "sealedOn", ...CALL]);
   const where = toOpen(ledger, keys, options);
   if (!(receipt instanceof Receipt)) throw undisclosed("a disclosure needs the Receipt of a write or an ordered read");
   // Whoever gets the disclosure may know only the genesis.
@@ -142,7 +190,21 @@ export async function disclose(ledger, receipt, keys, options = {}) {
   const operation = options.operation == null ? onlySealed(proven) : Number(asU64(options.operation, "operation"));
   const { stored, ...place } = heldValue(proven, operation);
   if (!isSealed(stored)) throw undisclosed(`the value of operation ${operation} is not sealed`);
-  const { salt, value } = await open(stored, keys, { ...where, place });
+  const { salt, value, author } = await openBox(stored, keys, { ...where, place });
+  const others = othersIn(proven.transaction.payload, operation, place);
+  if (others > 0 && options.wholeTransaction !== true)
+    throw undisclosed(
+      `the receipt would also show ${others} other operations: to allow that, pass \`wholeTransaction\``,
+    );
+  const [output, core] = [
+    place.isRead && "output" in proven.result && readOutputs(proven.result.output)[operation],
+    ledger["core"],
+  ];
+  const write =
+    output && output.kind === "value"
+      ? { height: output.height }
+      : { height: proven.height, sender: proven.transaction.sender };
+  await core.within(options, (signal) => checkWrite(core, author, write, signal));
   const disclosure = new Disclosure({ receipt, operation, salt, value });
   await disclosure.verify(trust, { sealedOn: options.sealedOn });
   return disclosure;

@@ -159,8 +159,15 @@ const calls = {
     const opened = await (await sealing()).unseal(ledger, fromHex(stored), await readerKeys(files), options);
     return { gist: { ...opened, author: publicKeyText(opened.author) } };
   },
+  async open(ledger, key, files) {
+    return { gist: (await (await sealing()).open(ledger, key, await readerKeys(files)))?.value ?? null };
+  },
+  async open_stored(ledger, kind, name, stored, files, index) {
+    const options = { [kind]: name, index };
+    return { gist: (await (await sealing()).unseal(ledger, fromHex(stored), await readerKeys(files), options)).value };
+  },
   async disclose(ledger, receipt, files, operation, box, sealedOn) {
-    const options = { operation, box: optionalBytes(box), sealedOn };
+    const options = { operation, wholeTransaction: true, box: optionalBytes(box), sealedOn };
     const disclosure = await (await sealing()).disclose(ledger, readProof(receipt), await readerKeys(files), options);
     return { gist: disclosure.toFile() };
   },

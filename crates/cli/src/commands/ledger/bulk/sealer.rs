@@ -26,10 +26,9 @@ impl Sealer {
         let client = context.client(Some(valid_for)).await?;
         has_keys(&client).await?;
         let found = seal.readers(context, &client).await?;
-        let readers = Vec::from_iter(found.iter().cloned().map(Recipient::Reader));
+        let readers = Vec::from_iter(found.into_iter().map(Recipient::Reader));
         // The trial also shows, before any input is read, that the key signs and the readers are usable.
         let overhead = client.seal(&[], &Name::key(""), &readers).await?.len() - padded_size(0);
-        Seal::warn_if_left_out(context, &client, &found).await;
         Ok(Some(Self { client, readers, overhead }))
     }
 

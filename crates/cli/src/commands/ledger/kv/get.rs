@@ -3,7 +3,7 @@
 use super::documents::{Got, KV_GET, Proof};
 use crate::checks::has_keys;
 use crate::commands::ledger::receipt::write_proof;
-use crate::commands::ledger::sealing::{Authors, Item, Open, Opening, does_not_open};
+use crate::commands::ledger::sealing::{Item, Open, Opening, does_not_open};
 use crate::context::Context;
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
@@ -14,7 +14,7 @@ use crate::output::time;
 use crate::schema::{ALL_UNPROVEN, Hash, Time};
 use clap::Args;
 use quorate_api::json::{Bytes, revision};
-use quorate_client::sealed::{Name, is_sealed};
+use quorate_client::sealed::{Name, Written, is_sealed};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
     Client, ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations, ProvenRead,
@@ -89,7 +89,7 @@ pub(super) async fn run(context: &Context, asked: &Get) -> Result {
     }
     let client = context.client((asked.key_use() == KeyUse::Signs).then_some(how.valid_for)).await?;
     has_keys(&client).await?;
-    let opening = open.read(client.trust().ledger())?;
+    let opening = open.read(context, client.trust().ledger())?;
     let found = read(context, &client, asked).await?;
     print(context, &client, name, found, &opening).await
 }
@@ -235,9 +235,13 @@ async fn get_local(context: &Context, client: &Client, name: &[u8]) -> Result<Fo
 
 async fn print(context: &Context, client: &Client, name: &[u8], found: Found, opening: &Opening) -> Result {
     let Found { stored: found, consistency, proof, block: (height, block_time) } = found;
-    let mut item = opening.item(&Name::key(name), found.value);
-    Authors::default().judge(client, proof.is_some().then_some(height), vec![&mut item]).await;
-    let output = if item.is_doubtful() { context.output.loud() } else { context.output };
+    let written = if proof.is_some() {
+        Written::Block { height: found.height, sender: None }
+    } else {
+        Written::Unknown
+    };
+    let item = opening.item(&mut client.authors(), (&Name::key(name), &found.value[..]), written).await?;
+    let output = context.output;
     match &item {
         Item::Unopened(why) => return Err(does_not_open(&format!("the value of {}", quoted(name)), *why)),
         _ if context.output.is_json() => {}

@@ -2,9 +2,9 @@
 
 use super::documents::{Changed, KV_WATCH};
 use crate::checks::has_keys;
-use crate::commands::ledger::sealing::{Checks, Item, Open};
+use crate::commands::ledger::sealing::{Checks, Item, WatchOpen};
 use crate::context::Context;
-use crate::escape::{quoted, shell_word, shown};
+use crate::escape::{shell_word, shown};
 use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::output::Output;
@@ -20,12 +20,12 @@ pub(super) async fn follow(
     context: &Context,
     watch: &Watch,
     (name, prefix): (Option<&[u8]>, &[u8]),
-    open: &Open,
+    open: &WatchOpen,
     raw: bool,
 ) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
-    let opening = open.read(client.trust().ledger())?;
+    let mut checks = Checks::new(context, &client, open, raw)?;
     let subject = match name {
         Some(name) => format!("kv watch {}", shell_word(name)),
         None => format!("kv watch --prefix {}", shell_word(prefix)),
@@ -40,7 +40,7 @@ pub(super) async fn follow(
     if let Some(gap) = &gap {
         context.output.loud().note(format!("warning: {gap}. To see which keys still exist: quorate kv list"));
     }
-    let (mut names, mut checks) = (KeyNames::default(), Checks::new(context.output, &client, &opening));
+    let mut names = KeyNames::default();
     loop {
         let BlockChanges { height, changes: mut found, .. } =
             feed.wait(async || changes.next_block().await).await?;
@@ -48,18 +48,16 @@ pub(super) async fn follow(
         if context.output.shows_names() {
             names.add(&client, found.iter().filter_map(|(_, sender)| *sender)).await;
         }
-        let mut items = Vec::from_iter(found.iter().map(|(change, _)| {
-            change.value.clone().map(|stored| opening.item(&Name::key(&change.key[..]), stored))
-        }));
-        checks.block(&mut feed, height, items.iter_mut().flatten().collect()).await?;
         let (mut events, mut writes) = (Vec::new(), 0);
-        for ((change, sender), item) in found.into_iter().zip(items) {
+        for (change, sender) in found {
+            let name = Name::key(&change.key[..]);
+            let item = match &change.value {
+                Some(stored) => Some(checks.item(&mut feed, (&name, &stored[..]), (height, sender)).await?),
+                None => None,
+            };
             let place =
                 if change.is_expiry() { Place::Expiry(change.key.clone()) } else { Place::Number(writes) };
             writes += u64::from(!change.is_expiry());
-            if let Some(item) = item.as_ref().filter(|_| raw) {
-                item.warn_if_raw_hides(context.output, &format!("the value of {}", quoted(&change.key)));
-            }
             let expiries = (complete_from, gap.is_some());
             let mut event =
                 event(context.output, (height, place), (change, item), (sender, &names), expiries);

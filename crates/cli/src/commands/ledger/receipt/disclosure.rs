@@ -9,11 +9,12 @@ use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::time;
+use crate::runtime::online;
 use crate::schema::{Hash, Time};
 use quorate_api::json::{Bytes, revision};
-use quorate_client::sealed::{DisclosureError, SealError};
-use quorate_client::{ErrorCode, public_key_to_text};
-use quorate_proof::sealed::VerifiedDisclosure;
+use quorate_client::sealed::{DisclosureError, SealError, Written};
+use quorate_client::{Error, ErrorCode, public_key_to_text};
+use quorate_proof::sealed::{VerifiedDisclosure, stored_in};
 use quorate_proof::{ProofFile, ProofFileError};
 use serde_json::Value;
 use std::path::Path;
@@ -27,11 +28,13 @@ pub(super) fn disclose(
     context: &Context,
     path: &Path,
     open: &Open,
-    operation: Option<u32>,
+    (operation, whole_transaction): (Option<u32>, bool),
     whole: &Whole,
 ) -> Result {
     let trust = whole.trust(context)?;
-    let opener = open.read(trust.ledger())?.0.ok_or_else(|| Failure::new(ErrorCode::Usage))?;
+    let opener = open.read(context, trust.ledger())?.0.ok_or_else(|| Failure::new(ErrorCode::Usage))?;
+    let opener = if whole_transaction { opener.whole_transaction() } else { opener };
+    let what = format!("the value in {}", path.display());
     let cannot = |why: String| {
         Failure::new(ErrorCode::ReceiptInvalid)
             .what(format!("{} cannot be disclosed", path.display()))
@@ -46,18 +49,33 @@ pub(super) fn disclose(
     // Whoever gets the disclosure may have only the genesis.
     receipt.handovers.retain(|handover| handover.header.epoch >= trust.members().epoch());
     receipt.handovers = [trust.handovers_to(receipt.certificate.epoch), receipt.handovers].concat();
-    let count = receipt.transaction.transaction.operations().map(|all| all.0.len());
     let disclosure = opener.disclose(&trust, receipt, operation).map_err(|error| match error {
         DisclosureError::Receipt(error) => refused(path, ledger, &trust, &ProofFileError::Receipt(error)),
-        DisclosureError::Sealed(error) => does_not_open(&format!("the value in {}", path.display()), error),
+        DisclosureError::Sealed(error) => does_not_open(&what, error),
+        DisclosureError::OtherOperations(_) => cannot(error.to_string())
+            .recoded(ErrorCode::BadInput)
+            .only_fix("disclose a read of the value alone: quorate kv get KEY --receipt FILE")
+            .fix("or hand over all that quorate receipt show FILE lists: --whole-transaction"),
         DisclosureError::Ambiguous(2..) | DisclosureError::NoValue(_) => cannot(error.to_string())
             .only_fix("choose one with --operation INDEX, from 0; to list them: quorate receipt show FILE"),
         other => cannot(other.to_string()).only_fix(GET_ONE),
     })?;
-    if let Some(count @ 2..) = count {
-        context
-            .output
-            .note(format!("warning: the disclosure shows all {count} operations of the transaction"));
+    let proven =
+        disclosure.verify(&trust, &open.sealed_on.sealed_on).map_err(|error| cannot(error.to_string()))?;
+    if !proven.is_sent_by_author() {
+        let (_, name, stored, _) = stored_in(&disclosure.receipt, Some(disclosure.operation))
+            .map_err(|error| cannot(error.to_string()))?;
+        let written = match proven.written_at {
+            Some((height, _)) => Written::Block { height, sender: None },
+            None => Written::Block { height: proven.receipt.height.get(), sender: Some(proven.sender) },
+        };
+        online(async {
+            match context.client(None).await?.authors().check(&stored, &name, written).await {
+                Ok(_) => Ok(()),
+                Err(Error::Sealed(why)) => Err(does_not_open(&what, why)),
+                Err(error) => Err(Failure::from(error)),
+            }
+        })?;
     }
     context.output.bytes_of(&Value::Null, disclosure.to_json().as_bytes());
     Ok(())

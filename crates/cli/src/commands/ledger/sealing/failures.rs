@@ -19,6 +19,11 @@ pub(crate) fn does_not_open(what: &str, error: SealError) -> Failure {
         SealError::NotAReader => {
             "name your earlier reader keys too; or ask a reader to write it again, or to disclose it"
         }
+        SealError::Revoked => "do not trust it; to see who has written it: quorate history --help",
+        SealError::Undated => {
+            "do not trust it yet; if its author has written it, a key that may read all blocks opens it, at a \
+             replica that keeps them"
+        }
         _ => "ask its writer to write it again",
     };
     Failure::new(error.code()).what(format!("{what} does not open")).why(error.to_string()).only_fix(fix)

@@ -1,17 +1,19 @@
 //! `--open`: reads sealed values.
 
-use super::authors::Standing;
+use crate::context::Context;
 use crate::failure::Result;
+use crate::governance::words::{self, Standing};
 use crate::key_names::KeyNames;
-use crate::output::Output;
 use crate::schema::Hash;
 use crate::values;
 use clap::Args;
 use quorate_api::json::Bytes;
-use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Opened, Opener, Reader, ReaderKey, SealError};
-use quorate_client::{LedgerId, PublicKey, public_key_to_text};
+use quorate_client::sealed::{
+    Authors, MAX_VALUE_BYTES, Name, Opened, Opener, Reader, ReaderKey, SealError, Written,
+};
+use quorate_client::{Error, LedgerId, PublicKey, public_key_to_text};
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use utoipa::ToSchema;
 
 /// The wraps of 32 readers, and the padding, need less than the rest.
@@ -28,7 +30,7 @@ pub(crate) struct Open {
     #[arg(long, value_name = "FILE", requires = "open")]
     detached: Vec<PathBuf>,
     #[command(flatten)]
-    sealed_on: SealedOn,
+    pub(crate) sealed_on: SealedOn,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -43,13 +45,19 @@ fn ledger_id(text: &str) -> Result<LedgerId, &'static str> {
     text.parse().map_err(|_| "a ledger id has 64 hex digits; `quorate genesis hash FILE` prints it")
 }
 
+/// Reads the file of a reader key, and decrypts it if a passphrase file is given.
+pub(crate) fn reader_key(context: &Context, path: &Path) -> Result<ReaderKey> {
+    let passphrase = context.passphrase()?;
+    Ok(ReaderKey::read_encrypted_file(path, passphrase.as_ref().map(|passphrase| passphrase.as_str()))?)
+}
+
 impl Open {
     /// Reads the files. `ledger` is the id of the ledger that is read.
-    pub(crate) fn read(&self, ledger: LedgerId) -> Result<Opening> {
+    pub(crate) fn read(&self, context: &Context, ledger: LedgerId) -> Result<Opening> {
         if self.open.is_empty() {
             return Ok(Opening(None, Vec::new()));
         }
-        let keys = self.open.iter().map(ReaderKey::read_file).collect::<Result<Vec<_>, _>>()?;
+        let keys = self.open.iter().map(|path| reader_key(context, path)).collect::<Result<Vec<_>>>()?;
         let mut opener =
             self.sealed_on.sealed_on.iter().copied().fold(Opener::new(ledger, &keys), Opener::sealed_on);
         for path in &self.detached {
@@ -60,22 +68,26 @@ impl Open {
 }
 
 /// Opens values, or without `--open` passes them on.
-pub(crate) struct Opening(pub(crate) Option<Opener>, Vec<Reader>);
+pub(crate) struct Opening(pub(crate) Option<Opener>, pub(super) Vec<Reader>);
 
 impl Opening {
-    /// The author of an opened item counts as unproven until [`super::Authors`] has seen it.
-    pub(crate) fn item(&self, name: &Name, stored: Vec<u8>) -> Item {
-        match &self.0 {
-            Some(opener) => opener
-                .open(&stored, name)
-                .map_or_else(Item::Unopened, |opened| Item::Opened(opened, Standing::unproven())),
-            None => Item::Stored(stored),
+    /// Fails only if the ledger cannot be asked about the author.
+    pub(crate) async fn item(
+        &self,
+        authors: &mut Authors,
+        (name, stored): (&Name, &[u8]),
+        written: Written,
+    ) -> Result<Item, Error> {
+        let opened = match self.0.as_ref().map(|opener| opener.open(stored, name)) {
+            None => return Ok(Item::Stored(stored.to_vec())),
+            Some(Err(why)) => return Ok(Item::Unopened(why)),
+            Some(Ok(opened)) => opened,
+        };
+        match authors.check(stored, name, written).await {
+            Ok(rights) => Ok(Item::Opened(opened, words::of_key(&rights))),
+            Err(Error::Sealed(why)) => Ok(Item::Unopened(why)),
+            Err(error) => Err(error),
         }
-    }
-
-    /// Whether `--open` has named the secret half of `reader`.
-    pub(super) fn has(&self, reader: &Reader) -> bool {
-        self.1.contains(reader)
     }
 }
 
@@ -94,13 +106,9 @@ pub(crate) struct Sealing {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SealedBy {
     author: String,
-    /// How the author's key stands now: a `state` of `client show`, or `unproven`. An earlier key of a
+    /// How the author's key stands after the write or later: a `state` of `client show`. An earlier key of a
     /// removed or frozen client has that state too.
     author_state: &'static str,
-    /// Present if the key may be in other hands, such as "removed in block 39". A seal has no time.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    author_warning: Option<String>,
     commitment: Hash,
 }
 
@@ -124,9 +132,12 @@ impl Item {
         if let Self::Opened(opened, _) = self { Some(opened.author) } else { None }
     }
 
-    /// Whether its author's name must not stand alone.
-    pub(crate) fn is_doubtful(&self) -> bool {
-        matches!(self, Self::Opened(_, standing) if standing.warning.is_some())
+    /// Why it does not open, unless it is only for other readers. Raw output has no place for a mark.
+    pub(crate) const fn fault(&self) -> Option<SealError> {
+        match self {
+            Self::Unopened(SealError::NotAReader) | Self::Stored(_) | Self::Opened(..) => None,
+            Self::Unopened(why) => Some(*why),
+        }
     }
 
     /// The kind of a watch's event, if it is `usual` otherwise.
@@ -146,7 +157,6 @@ impl Item {
                 let by = SealedBy {
                     author: public_key_to_text(author),
                     author_state: standing.state,
-                    author_warning: standing.warning.clone(),
                     commitment: Hash::of(commitment),
                 };
                 Sealing { sealed: Some(by), unopened: None }
@@ -160,8 +170,10 @@ impl Item {
         match self {
             Self::Stored(_) => None,
             Self::Opened(opened, standing) => {
-                let warning = standing.warning.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
-                Some(format!("sealed by {}{warning}", names.author(&opened.author)))
+                // A name alone would pass for its present owner.
+                let is_present = matches!(standing.state, "active" | "operator" | "unregistered");
+                let since = if is_present { String::new() } else { format!(" ({})", standing.text) };
+                Some(format!("sealed by {}{since}", names.author(&opened.author)))
             }
             Self::Unopened(why) => Some(format!("not opened: {why}")),
         }
@@ -170,15 +182,5 @@ impl Item {
     /// [`Item::state`] as the last column of a line.
     pub(crate) fn end_of_line(&self, names: &KeyNames) -> String {
         self.state(names).map(|state| format!("\t{state}")).unwrap_or_default()
-    }
-
-    /// Raw output has no place for a mark. `what` names the item.
-    pub(crate) fn warn_if_raw_hides(&self, output: Output, what: &str) {
-        if let Self::Unopened(why) = self {
-            output.loud().note(format!("warning: {what} is left out: {why}"));
-        } else if self.is_doubtful() {
-            let state = self.state(&KeyNames::default()).unwrap_or_default();
-            output.loud().note(format!("warning: {what} is {state}"));
-        }
     }
 }

@@ -6,18 +6,14 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::outcome::{Committed, Write, write_with};
-use crate::{output, safe_files, values};
+use crate::{safe_files, values};
 use clap::Args;
 use futures_util::future::try_join_all;
 use quorate_client::sealed::{MAX_VALUE_BYTES, Name, Reader, Recipient, is_sealed};
 use quorate_client::{Client, Error, ErrorCode, Operations, public_key_from_text};
 use std::ffi::OsString;
-use std::io::{ErrorKind, IsTerminal};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// How long the command looks for the writer's own reader key, which it needs only for a warning.
-const OWN_READER_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
@@ -53,10 +49,15 @@ impl Seal {
     }
 
     /// Refuses to send the `expected` value of a compare-and-set if it may be a secret. If it is sealed,
-    /// the new `value` may be one too.
-    pub(crate) fn check_cas(&self, context: &Context, expected: Option<&[u8]>, value: &[u8]) -> Result {
-        if self.readers.is_empty() && expected.is_some_and(is_sealed) && !is_sealed(value) {
-            return confirm_plain(context);
+    /// the new `value` may be one too, unless the user has called it `plain`.
+    pub(crate) fn check_cas(&self, expected: Option<&[u8]>, value: &[u8], plain: bool) -> Result {
+        if self.readers.is_empty() && !plain && expected.is_some_and(is_sealed) && !is_sealed(value) {
+            return Err(Failure::input(
+                "the new value is not sealed, so nothing was sent",
+                "it would replace a sealed one, and every member could read it in the blocks",
+            )
+            .only_fix("name its readers: --for READER")
+            .fix("or publish it: --plain"));
         }
         if self.readers.is_empty() || expected.is_none_or(is_sealed) {
             return Ok(());
@@ -82,7 +83,7 @@ impl Seal {
             return write_with(context, &client, how, operations(value)?).await;
         }
         let readers = self.readers(context, &client).await?;
-        let recipients = Vec::from_iter(readers.iter().cloned().map(Recipient::Reader));
+        let recipients = Vec::from_iter(readers.into_iter().map(Recipient::Reader));
         let stored = match &self.detached {
             Some(path) => {
                 let sealed = client.seal_detached(&value, &name, &recipients).await?;
@@ -91,7 +92,7 @@ impl Seal {
             None => client.seal(&value, &name, &recipients).await?,
         };
         let written = write_with(context, &client, how, operations(stored)?).await;
-        let committed = written.map_err(|failure| match &self.detached {
+        written.map_err(|failure| match &self.detached {
             // A refusal is no proof, so the command must not delete the box.
             Some(path) => failure
                 .with_default_fix()
@@ -100,36 +101,13 @@ impl Seal {
                 failure.fix("keep the encrypted value in a file: --detached FILE")
             }
             None => failure,
-        })?;
-        Self::warn_if_left_out(context, &client, &readers).await;
-        Ok(committed)
+        })
     }
 
     /// Looks up the keys of all readers.
     pub(crate) async fn readers(&self, context: &Context, client: &Client) -> Result<Vec<Reader>> {
         try_join_all(self.readers.iter().map(|text| look_up(context, client, text))).await
     }
-
-    /// Warns if the writer cannot open what it seals for `readers`.
-    pub(crate) async fn warn_if_left_out(context: &Context, client: &Client, readers: &[Reader]) {
-        if let Some(own) = client.public_key()
-            && !client.with_timeout(OWN_READER_WAIT).reader(own).await.is_ok_and(|own| readers.contains(&own))
-        {
-            context.output.note("warning: no published reader key of the writer is among the readers");
-        }
-    }
-}
-
-/// A script may mean to replace a sealed value with a plain one, as when it publishes a bid. So only a
-/// person is asked.
-fn confirm_plain(context: &Context) -> Result {
-    const RISK: &str = "the expected value is sealed, but without --for every member can read the new one";
-    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-        context.output.loud().note(format!("warning: {RISK}"));
-    } else if output::ask(&format!("Careful: {RISK}. Send it in plain text?")) != Some(true) {
-        return Err(Failure::input("nothing was sent", RISK).fix("name its readers: --for READER"));
-    }
-    Ok(())
 }
 
 /// The reader key that `text` stands for: a client's name or key, or `@FILE`.

@@ -1,29 +1,45 @@
 //! What a watch with `--open` checks before it delivers the events of a block.
 
-use super::authors::Authors;
-use super::open::{Item, Opening};
+use super::failures::does_not_open;
+use super::open::{Item, Open, Opening};
+use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::output::Output;
-use crate::watch::{self, Feed};
-use quorate_client::sealed::{Publication, Reader, SealError};
-use quorate_client::{Client, ClientError, ErrorCode, Freshness, PublicKey};
+use crate::watch::Feed;
+use clap::Args;
+use quorate_client::sealed::{Authors, Name, Publication, Reader, SealError, Written};
+use quorate_client::{Client, ClientError, Error, ErrorCode, Freshness, PublicKey};
 use quorate_types::{KeyRecord, StateKey};
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long a watch searches the blocks for its client's earlier reader keys.
 const SEARCH_LIMIT: Duration = Duration::from_secs(30);
+/// How long writers may go on sealing for a key that its client has replaced. An import looks it up only once.
+const IN_USE_FOR_MS: u64 = 24 * 3_600_000;
+const SKIP: &str = "or pass it for good: --skip-unopened";
+
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct WatchOpen {
+    #[command(flatten)]
+    open: Open,
+    /// Go on after every value that does not open
+    ///
+    /// Without this, a cursor stops at a value that may be sealed for a reader key which its client has
+    /// published, but no --open names. And --raw stops at one that is plain, damaged or by a revoked key.
+    #[arg(long, requires = "open")]
+    skip_unopened: bool,
+}
 
 pub(crate) struct Checks<'a> {
-    output: Output,
     client: &'a Client,
-    opening: &'a Opening,
+    opening: Opening,
     authors: Authors,
+    skips: bool,
+    raw: bool,
     /// Up to this block, the watch may pass what is not sealed for its keys.
     passes_to: u64,
-    /// Up to this block, the client has published none of the watch's keys.
-    searched_to: u64,
-    warned: BTreeSet<&'static str>,
+    /// The write of the published key from which the watch has searched back.
+    searched: Option<u64>,
 }
 
 /// What a state says about the reader key of the watch's client.
@@ -37,103 +53,116 @@ struct Published {
     reader: Option<Reader>,
 }
 
+/// What a search has found among the client's publications.
+#[derive(Default)]
+struct Search {
+    /// Those that the watch has.
+    had: Vec<Reader>,
+    lacking: Option<Reader>,
+    /// Whether a recent publication has replaced a key that the search has yet to find.
+    is_open: bool,
+}
+
 impl<'a> Checks<'a> {
-    pub(crate) fn new(output: Output, client: &'a Client, opening: &'a Opening) -> Self {
-        let (authors, warned) = (Authors::default(), BTreeSet::new());
-        Self { output, client, opening, authors, passes_to: 0, searched_to: 0, warned }
+    pub(crate) fn new(context: &Context, client: &'a Client, asked: &WatchOpen, raw: bool) -> Result<Self> {
+        let (opening, authors) = (asked.open.read(context, client.trust().ledger())?, client.authors());
+        Ok(Self { client, opening, authors, skips: asked.skip_unopened, raw, passes_to: 0, searched: None })
     }
 
-    /// Judges the authors of the `items` of block `height`. A cursor passes no item for good because of an outage,
-    /// or because the client has replaced the watch's reader key.
-    pub(crate) async fn block(
+    /// Opens what `sender` has written in block `height`. A watch passes no item for good because of an outage,
+    /// or because it lacks a reader key of its client.
+    pub(crate) async fn item(
         &mut self,
         feed: &mut Feed<'_>,
-        height: u64,
-        mut items: Vec<&mut Item>,
-    ) -> Result {
-        let client = self.client;
-        if !feed.has_cursor() {
-            self.authors.forget_old_failure();
-            self.authors.judge(client, Some(height), items).await;
-            return Ok(());
+        value: (&Name, &[u8]),
+        (height, sender): (u64, Option<PublicKey>),
+    ) -> Result<Item> {
+        let (opening, authors) = (&self.opening, &mut self.authors);
+        let open =
+            async || opening.item(authors, value, Written::Block { height, sender }).await.map_err(passing);
+        let item = feed.wait(open).await?;
+        if self.skips {
+            return Ok(item);
         }
-        let is_foreign = items.iter().any(|item| matches!(**item, Item::Unopened(SealError::NotAReader)));
-        if is_foreign && height > self.passes_to {
-            self.need_published_key(feed, height).await?;
+        if let Some(why) = item.fault().filter(|_| self.raw) {
+            let failure = does_not_open(&format!("a value in block {height}"), why);
+            return Err(failure.fix("or leave out --raw, which marks such a value").fix(SKIP));
         }
-        let authors = &mut self.authors;
-        feed.wait(async || {
-            unless_denied(client, authors.prove(client, Some(height), &mut items).await).await
-        })
-        .await?;
-        Ok(())
+        if matches!(item, Item::Unopened(SealError::NotAReader))
+            && feed.has_cursor()
+            && height > self.passes_to
+        {
+            self.need_published_keys(feed, height).await?;
+        }
+        Ok(item)
     }
 
-    async fn need_published_key(&mut self, feed: &mut Feed<'_>, height: u64) -> Result {
+    /// A sealed value does not name its readers. So it may be for any published key that the watch lacks.
+    async fn need_published_keys(&mut self, feed: &mut Feed<'_>, height: u64) -> Result {
         let client = self.client;
-        let Some(own) = client.public_key() else {
-            self.passes_to = u64::MAX;
-            self.warn("the watch has no --key, so it cannot check its client's published reader key");
-            return Ok(());
-        };
-        let Some(found) =
-            feed.wait(async || unless_denied(client, published(client, own, height).await).await).await?
-        else {
-            self.passes_to = u64::MAX;
-            self.warn(
-                "the watch may not read readers/*, so it cannot check its client's published reader key",
-            );
-            return Ok(());
-        };
-        match (&found.reader, found.written) {
-            (Some(reader), Some(written)) if !self.opening.has(reader) => {
-                if written > self.searched_to {
-                    match tokio::time::timeout(SEARCH_LIMIT, self.was_published(found.place, written)).await {
-                        Ok(Ok(Some(false))) => self.searched_to = written,
-                        Ok(Ok(Some(true))) => return Err(lacking(reader, height, true)),
-                        _ => return Err(lacking(reader, height, false)),
-                    }
-                }
-                self.warn("no --open names the reader key that the watch's client has published");
+        let Some(own) = client.public_key() else { return Ok(()) };
+        let found = feed.wait(async || published(client, own, height).await.map_err(passing)).await?;
+        if let Some(reader) = found.reader.as_ref().filter(|reader| !self.opening.1.contains(reader)) {
+            return Err(lacking(Some(reader), height));
+        }
+        if found.written.is_none() || found.written != self.searched {
+            let search = feed.wait(async || self.search(&found, height).await.map_err(passing)).await?;
+            // If the blocks are pruned or too many, a further key of the watch counts as the replaced one.
+            if search.lacking.is_some() || (search.is_open && search.had.len() >= self.opening.1.len()) {
+                return Err(lacking(search.lacking.as_ref(), height));
             }
-            (None, Some(_)) => self.warn("the published reader key of the watch's client is not valid"),
-            _ => {}
         }
-        self.passes_to = found.height;
+        (self.passes_to, self.searched) = (found.height, found.written);
         Ok(())
     }
 
-    /// Whether the client has put one of the watch's keys in `place` by block `written`. `None` if the history
-    /// has a gap.
-    async fn was_published(&self, place: Publication, written: u64) -> Result<Option<bool>, ClientError> {
-        let ([key, _], from) = (place.keys(), self.searched_to + 1);
-        let mut history = self.client.kv().history(key).down_to(from);
+    async fn search(&self, found: &Published, height: u64) -> Result<Search, ClientError> {
+        let mut search = Search::default();
+        let walked = tokio::time::timeout(SEARCH_LIMIT, self.walk(found, height, &mut search)).await;
+        walked.unwrap_or(Ok(())).map(|()| search)
+    }
+
+    /// Walks back through the keys that writers may have used in block `height` or later.
+    async fn walk(&self, found: &Published, height: u64, search: &mut Search) -> Result<(), ClientError> {
+        let (client, [key, _]) = (self.client, found.place.keys());
+        let (time, whole) = (client.block(height).await?.header.time, || client.kv().history(key.as_str()));
+        // While the key is absent, only a withdrawal that the cursor has yet to pass shows an earlier one.
+        let mut history = if found.written.is_some() { whole() } else { whole().down_to(height) };
         while let Some(write) = history.next().await? {
             let reader = write.value.as_ref().and_then(|value| Reader::from_bytes(value).ok());
             // Others may be able to write there too.
-            if reader.is_some_and(|reader| self.opening.has(&reader))
-                && first_key(self.client, write.sender, written).await? == place.first
+            if let Some(reader) = reader
+                && first_key(client, write.sender, found.height).await? == found.place.first
             {
-                return Ok(Some(true));
+                if !self.opening.1.contains(&reader) {
+                    search.lacking = Some(reader);
+                    break;
+                }
+                if !search.had.contains(&reader) {
+                    search.had.push(reader);
+                }
+            }
+            let is_recent = write.time.plus_millis(IN_USE_FOR_MS) > time;
+            search.is_open = is_recent && !write.created;
+            if !is_recent || (write.created && write.height <= height) {
+                break;
+            }
+            if write.created {
+                history = whole().before(write.height, write.index).down_to(height);
+            } else if write.value.is_none() {
+                history = whole().before(write.height, write.index);
             }
         }
-        let is_whole = history.complete_from() <= from && history.stale_at().is_none_or(|at| at >= written);
-        Ok(is_whole.then_some(false))
-    }
-
-    fn warn(&mut self, text: &'static str) {
-        if self.warned.insert(text) {
-            self.output.loud().note(format!("warning: {text}; the cursor passes all that does not open"));
-        }
+        Ok(())
     }
 }
 
-/// Makes [`Feed::wait`] ask again after any failure but a denial by the watch's own ledger, which gives `None`.
-async fn unless_denied<T>(client: &Client, found: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
-    match found {
-        Ok(found) => Ok(Some(found)),
-        Err(ClientError::MayNotRead(_)) if !watch::is_replaced(client).await => Ok(None),
-        Err(error) => Err(ClientError::Unreachable(error.into())),
+/// Makes [`Feed::wait`] ask again after any failure but a denial, or a pruned block.
+fn passing(error: impl Into<Error>) -> ClientError {
+    match error.into() {
+        Error::Client(error @ (ClientError::MayNotRead(_) | ClientError::Pruned(_))) => error,
+        Error::Client(error) => ClientError::Unreachable(error.into()),
+        other => ClientError::Unreachable(other.to_string().into()),
     }
 }
 
@@ -165,19 +194,15 @@ async fn published(client: &Client, own: PublicKey, height: u64) -> Result<Publi
     Ok(Published { place, height: read.state.header.height.get(), written, reader })
 }
 
-fn lacking(reader: &Reader, height: u64, is_replaced: bool) -> Failure {
-    let earlier = match is_replaced {
-        true => "it replaces a key that one does name",
-        false => "the watch could not read all blocks to see whether it replaces a key that one does name",
-    };
+fn lacking(reader: Option<&Reader>, height: u64) -> Failure {
+    let which = reader.map_or_else(
+        || "has replaced a reader key, and the watch could not read back to the earlier one".to_owned(),
+        |reader| format!("has published the key {}, which no --open names", reader.fingerprint()),
+    );
     Failure::new(ErrorCode::BadKey)
         .what(format!("a value in block {height} may be sealed for a reader key that this watch lacks"))
-        .why(format!(
-            "its client has published the key {}, which no --open names; {earlier}; the cursor stays before \
-             the value",
-            reader.fingerprint()
-        ))
-        .only_fix("start the watch again with the published key too: --open OLD --open PUBLISHED")
-        .fix("if the watch must not have that key, give it the --key of a client that has published none")
-        .fix("if the client has not published it, a thief may have: see docs/operate/theft.md")
+        .why(format!("its client {which}; the cursor stays before the value"))
+        .only_fix("start the watch again with that key too: --open OLD --open NEW")
+        .fix(SKIP)
+        .fix("if the client has not published that key, a thief may have: see docs/operate/theft.md")
 }

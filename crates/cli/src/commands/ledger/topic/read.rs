@@ -1,7 +1,7 @@
 //! `quorate topic read`: lists the entries of a topic, with or without a proof.
 
 use super::documents::{ReadEntry, ReadHead, TOPIC_READ};
-use crate::commands::ledger::sealing::{Authors, Item, Opening};
+use crate::commands::ledger::sealing::{Item, Opening, does_not_open};
 use crate::context::Context;
 use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
@@ -10,7 +10,7 @@ use crate::output::{Format, Output};
 use crate::pages::{Listing, Next, Pages, Source, Tail, source, tail};
 use crate::schema::Unproven;
 use quorate_api::json::Bytes;
-use quorate_client::sealed::Name;
+use quorate_client::sealed::{Authors, Name, SealError, Written};
 use quorate_client::v1::read_local_request::{Query, TopicRead};
 use quorate_client::{
     Client, ClientError, ErrorCode, Guarantee, ListHeights, Pager, PublicKey, TopicLeaf, v1,
@@ -42,8 +42,10 @@ struct Printed {
     list: Option<Listing<'static, ReadEntry, Tail>>,
     names: Option<KeyNames>,
     sealers: Authors,
-    /// The block that proves the entries.
-    proven_at: Option<u64>,
+    /// Whether the entries are proven.
+    is_proven: bool,
+    /// The entries that raw output has left out, although they are not just for other readers.
+    faults: Vec<(u64, SealError)>,
     /// The index after the last entry.
     next: u64,
 }
@@ -60,12 +62,14 @@ impl Read<'_> {
         let pager = self.client.pager().await;
         let mut pages =
             Pages::begin(pager, self.limit, page, ask, |answer| &mut answer.topic_entries).await?;
-        let mut printed = self.begin(source(self.context, &pages.endpoint, &pages.pager), None, None);
+        // One gateway must not choose the state that shows whether an author is revoked.
+        let height = if self.opening.0.is_some() { self.client.current_height().await? } else { 0 };
+        let mut printed =
+            self.begin(source(self.context, &pages.endpoint, &pages.pager), (height, false), None);
         while let Some(entries) = pages.next().await? {
-            self.print(&mut printed, &entries, false).await;
+            self.print(&mut printed, &entries, false).await?;
         }
-        self.end(printed, pages.pager.heights(), pages.more);
-        Ok(())
+        self.end(printed, pages.pager.heights(), pages.more)
     }
 
     pub(super) async fn proven(&self, guarantee: Guarantee) -> Result {
@@ -81,7 +85,7 @@ impl Read<'_> {
         // After a list that ends early, this leaf would skip entries.
         let leaf = (!more).then(|| hex::encode(pages.leaf().to_bytes()));
         let source = Source { height, consistency, current: is_current, unproven: None };
-        let (mut printed, mut has_hashed) = (self.begin(source, Some(height), leaf.clone()), false);
+        let (mut printed, mut has_hashed) = (self.begin(source, (height, true), leaf.clone()), false);
         while let Some(entries) = pages.next().await.map_err(|error| self.unproven(error))? {
             let lacks_authors = entries.iter().any(|entry| !entry.unproven().is_empty());
             if lacks_authors && !std::mem::replace(&mut has_hashed, true) && !self.raw {
@@ -94,11 +98,11 @@ impl Read<'_> {
                 height: entry.height,
                 sender: entry.sender.map(|sender| sender.0.to_vec()).unwrap_or_default(),
             });
-            self.print(&mut printed, &entries.collect::<Vec<_>>(), lacks_authors).await;
+            self.print(&mut printed, &entries.collect::<Vec<_>>(), lacks_authors).await?;
         }
         // An empty table still has its headings.
-        self.print(&mut printed, &[], false).await;
-        self.end(printed, ListHeights::at(height), more);
+        self.print(&mut printed, &[], false).await?;
+        self.end(printed, ListHeights::at(height), more)?;
         if let Some(leaf) = leaf.filter(|_| has_hashed) {
             self.context.output.note(format!("to prove later entries without these, add: --since {leaf}"));
         }
@@ -138,29 +142,37 @@ impl Read<'_> {
         }
     }
 
-    fn begin(&self, source: Source, proven_at: Option<u64>, leaf: Option<String>) -> Printed {
+    fn begin(&self, source: Source, (height, is_proven): (u64, bool), leaf: Option<String>) -> Printed {
         let output = self.context.output;
         let head = ReadHead { topic: Bytes::of(&self.topic), leaf, source };
         let names = output.shows_names().then(KeyNames::default);
         let columns = if self.opening.0.is_some() { &OPENED_COLUMNS[..] } else { &COLUMNS };
         let columns = &columns[..columns.len() - usize::from(names.is_none())];
         let list = (!self.raw).then(|| Listing::new(output, &TOPIC_READ, &head, columns));
-        Printed { list, names, sealers: Authors::default(), proven_at, next: self.from }
+        let sealers = self.client.authors().since(height);
+        Printed { list, names, sealers, is_proven, faults: Vec::new(), next: self.from }
     }
 
-    async fn print(&self, printed: &mut Printed, entries: &[v1::TopicEntry], lacks_authors: bool) {
-        printed.next = entries.last().map_or(printed.next, |last| last.index + 1);
+    async fn print(&self, printed: &mut Printed, page: &[v1::TopicEntry], lacks_authors: bool) -> Result {
+        printed.next = page.last().map_or(printed.next, |last| last.index + 1);
         let name = Name::topic(&self.topic[..]);
-        let mut entries =
-            Vec::from_iter(entries.iter().map(|one| (one, self.opening.item(&name, one.entry.clone()))));
-        let items = entries.iter_mut().map(|(_, item)| item).collect();
-        printed.sealers.judge(&self.client, printed.proven_at, items).await;
+        let mut entries = Vec::new();
+        for entry in page {
+            let written = match printed.is_proven && !lacks_authors {
+                true => Written::Block { height: entry.height, sender: sender(entry) },
+                false => Written::Entry { index: entry.index, height: entry.height },
+            };
+            entries.push((
+                entry,
+                self.opening.item(&mut printed.sealers, (&name, &entry.entry[..]), written).await?,
+            ));
+        }
         let Some(list) = &mut printed.list else {
             for (entry, item) in &entries {
-                item.warn_if_raw_hides(self.context.output, &format!("entry {}", entry.index));
+                printed.faults.extend(item.fault().map(|why| (entry.index, why)));
                 self.context.output.bytes_of(&Value::Null, item.bytes());
             }
-            return;
+            return Ok(());
         };
         if let Some(names) = &mut printed.names {
             names
@@ -176,9 +188,10 @@ impl Read<'_> {
             |(entry, item)| entry_document(entry, item, names, lacks_authors),
             |(entry, item)| entry_row(self.context.output, (entry, item), names, lacks_authors),
         );
+        Ok(())
     }
 
-    fn end(&self, Printed { list, next, .. }: Printed, heights: ListHeights, more: bool) {
+    fn end(&self, Printed { list, next, faults, .. }: Printed, heights: ListHeights, more: bool) -> Result {
         let rest = more.then(|| (Next::From(next), next.to_string()));
         let tail = tail(self.context, heights, "--from-index", rest);
         if let Some(list) = list {
@@ -188,6 +201,9 @@ impl Read<'_> {
             let topic = quoted(&self.topic);
             self.context.output.note(format!("the topic {topic} has no entries from index {next} on"));
         }
+        let Some((index, why)) = faults.first() else { return Ok(()) };
+        let what = format!("the output lacks {} of the entries: entry {index}", faults.len());
+        Err(does_not_open(&what, *why).fix("or leave out --raw, which marks each such entry"))
     }
 }
 

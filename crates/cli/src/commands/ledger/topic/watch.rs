@@ -2,7 +2,7 @@
 
 use super::documents::{TOPIC_WATCH, WatchedEntry};
 use crate::checks::{has_keys, named};
-use crate::commands::ledger::sealing::{Checks, Item, Open};
+use crate::commands::ledger::sealing::{Checks, Item, WatchOpen};
 use crate::context::Context;
 use crate::escape::{shell_word, shown};
 use crate::failure::Result;
@@ -15,30 +15,34 @@ use quorate_client::sealed::Name;
 use quorate_client::{Appended, VerifiedBlock};
 
 /// With `raw`, prints only the entries.
-pub(super) async fn follow(context: &Context, topic: &[u8], watch: &Watch, open: &Open, raw: bool) -> Result {
+pub(super) async fn follow(
+    context: &Context,
+    topic: &[u8],
+    watch: &Watch,
+    open: &WatchOpen,
+    raw: bool,
+) -> Result {
     named("topic", topic)?;
     let client = context.client(None).await?;
     has_keys(&client).await?;
-    let opening = open.read(client.trust().ledger())?;
+    let mut checks = Checks::new(context, &client, open, raw)?;
     let mut feed = Feed::open(context, &client, watch, format!("topic watch {}", shell_word(topic))).await?;
     let mut blocks = client.blocks(feed.height());
-    let (mut names, mut checks) = (KeyNames::default(), Checks::new(context.output, &client, &opening));
+    let (mut names, name) = (KeyNames::default(), Name::topic(topic));
     loop {
         let block = feed.wait(async || blocks.next().await).await?;
         let (height, mut found) = (block.header.height.get(), Vec::new());
-        for mut entry in block.appended().into_iter().filter(|entry| entry.topic == topic) {
-            let item = opening.item(&Name::topic(topic), std::mem::take(&mut entry.entry));
+        for entry in block.appended().into_iter().filter(|entry| entry.topic == topic) {
+            let made_by = block.transactions.iter().find(|(id, ..)| *id == entry.id);
+            let sender = made_by.map(|(_, signed, _)| signed.transaction.sender);
+            let item = checks.item(&mut feed, (&name, &entry.entry[..]), (height, sender)).await?;
             found.push((entry, item));
         }
-        checks.block(&mut feed, height, found.iter_mut().map(|(_, item)| item).collect()).await?;
         if !found.is_empty() && context.output.shows_names() {
             names.add(&client, senders(&block)).await;
         }
         let mut events = Vec::new();
         for (number, (entry, item)) in (0..).zip(found) {
-            if raw {
-                item.warn_if_raw_hides(context.output, &format!("entry {}", entry.place));
-            }
             let mut event = event(context.output, (&block, Place::Number(number)), (entry, &item), &names);
             event.line.take_if(|_| raw);
             events.push(event);
