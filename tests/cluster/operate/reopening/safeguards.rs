@@ -1,6 +1,7 @@
 //! A reopening gives up no protection of the old ledger, and does not begin beside nodes that it cannot ask.
 
-use super::{ALONE, Nodes, json, printed, refused};
+use super::{ALONE, json, printed, refused};
+use crate::operate::reopened::start;
 use quorate_crypto::{Ed25519Signer, KeyError};
 use std::fs::{Permissions, read_to_string, remove_file, set_permissions, write};
 use std::os::unix::fs::PermissionsExt;
@@ -41,7 +42,7 @@ fn a_node_that_cannot_be_asked_counts_as_running() {
         let file = net.dir().join(file);
         write(&file, read_to_string(&file).unwrap().replace(old, new)).unwrap();
     }
-    let node = Nodes(vec![net.command(&words("node run --dir node0")).spawn().unwrap()]);
+    let node = start(&net, "node0", &[]);
     let status = format!("status -e https://{} --tls-trust ca.pem", net.api(0));
     until("the node votes", || printed(&net, &status).0 == Some(0));
 

@@ -282,7 +282,8 @@ pub(crate) async fn run_operators(context: &Context, command: Operators) -> Resu
                 taken_names::check_operator(&council, &operator, spare_of).await?;
             }
             let new = std::slice::from_ref(&operator);
-            let clients = taken_names::clients_like(context, council.access(), new).await?;
+            // A client may have an operator's name, so nothing depends on this list.
+            let clients = taken_names::clients_like(context, council.access(), new).await.unwrap_or_default();
             taken_names::warn_of_shared(context, new, clients.iter().map(|client| &client.name));
             let change = AccessChange::AddOperator { operator, spare_of };
             council.decide_on_operators(vec![change], approvals, None).await
