@@ -15,11 +15,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let client = Client::builder().genesis_file(genesis)?.key_file(key)?.connect().await?;
 
     // After a failure, the topic holds the first lines of the input, without a gap.
-    let writer = client.writer().stop_on_failure();
+    let writer = client.writer();
     let mut last = None;
     for line in std::io::stdin().lines() {
         let write = writer.append("lines", line?);
-        write.queued().await;
+        write.queued().await?;
         last = Some(write);
     }
     writer.flush().await?;

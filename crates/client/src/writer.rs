@@ -5,8 +5,10 @@
 //!
 //! A call encodes its write here, and hands it to the writer's task. `queue` decides which writes
 //! leave together, and what each caller is told. `task` sends the transactions, and `settle` makes
-//! sure that one without a known outcome cannot overtake later writes.
+//! sure that one without a known outcome cannot overtake later writes. `account` keeps a loss
+//! from going unnoticed.
 
+mod account;
 mod ledger;
 mod patience;
 mod queue;
@@ -19,6 +21,7 @@ pub use results::{PendingWrite, WriteError, Written};
 use crate::checks::check_operations;
 use crate::client::Client;
 use crate::error::{ClientError, TRANSACTION};
+use account::Account;
 use ledger::Ledger;
 use patience::Patient;
 use queue::{Encoded, Queue, Write};
@@ -57,8 +60,10 @@ impl Client {
 /// client's timeout applies to each transaction, and begins when that transaction is sent. It
 /// begins anew, up to five times, if other transactions of the writer were executed meanwhile.
 ///
-/// A write that the sender's roles do not allow fails alone. An exhausted budget fails all writes of
-/// a transaction at once. [`WriteError::denial`] tells both.
+/// The writer stops at the first write that does not commit. Later writes that were not sent yet
+/// then fail with [`WriteError::NotSent`], so a topic gets no entry after a missing one. Later writes
+/// to other keys or topics may be in flight already. [`WriteError::denial`] tells whether the
+/// sender's roles or budget were the cause.
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -67,20 +72,22 @@ impl Client {
 /// println!("entry {:?} in block {}", written.index(), written.height());
 ///
 /// for number in 0..100_000 {
-///     writer.put(format!("order/{number}"), "open").queued().await;
+///     writer.put(format!("order/{number}"), "open").queued().await?;
 /// }
 /// writer.flush().await?;
 /// # Ok(())
 /// # }
 /// ```
 ///
-/// If you drop the writer, it still sends what it was given, as long as the runtime lives.
+/// If you drop the writer, it still sends what it was given, as long as the runtime lives. So
+/// await [`Writer::flush`] before the program ends.
 #[derive(Clone, Debug)]
 pub struct Writer {
     shared: Arc<Shared>,
     commands: mpsc::UnboundedSender<Command>,
     /// The queue bytes of all writes that have finished.
     finished: watch::Receiver<u64>,
+    account: Arc<Account>,
 }
 
 #[derive(Debug)]
@@ -105,17 +112,26 @@ impl Writer {
     fn start(ledger: impl Ledger + 'static, most_bytes: usize, room: usize) -> Self {
         let (commands, receiver) = mpsc::unbounded_channel();
         let (finishing, finished) = watch::channel(0);
-        tokio::spawn(task::run(ledger, Queue::new(room, finishing), receiver));
+        let account = Arc::<Account>::default();
+        tokio::spawn(task::run(ledger, Queue::new(room, finishing, account.clone()), receiver));
         let shared = Shared { most_bytes, room, hasher: RandomState::new(), handed: 0.into() };
-        Self { shared: Arc::new(shared), commands, finished }
+        Self { shared: Arc::new(shared), commands, finished, account }
     }
 
-    /// Makes this writer and its clones stop at the first write that does not commit. Later writes
-    /// that were not sent yet then fail with [`WriteError::NotSent`]. A topic therefore gets no
-    /// entry after a missing one. Later writes to other keys or topics may be in flight already.
+    /// Makes this writer and its clones stop at the first write that does not commit. This is the
+    /// default.
     #[must_use]
     pub fn stop_on_failure(self) -> Self {
-        let _ = self.commands.send(Command::StopOnFailure);
+        let _ = self.commands.send(Command::StopOnFailure(true));
+        self
+    }
+
+    /// Makes this writer and its clones go on after a write that does not commit, so a topic can lack
+    /// an entry between two others. It suits independent callers that each await their own results.
+    /// A writer that has already stopped stays stopped.
+    #[must_use]
+    pub fn go_on_after_failure(self) -> Self {
+        let _ = self.commands.send(Command::StopOnFailure(false));
         self
     }
 
@@ -156,22 +172,25 @@ impl Writer {
     pub fn flush(&self) -> impl Future<Output = Result<(), WriteError>> + Send + use<> {
         let (reply, flushed) = oneshot::channel();
         let _ = self.commands.send(Command::Flush(reply));
-        async { flushed.await.unwrap_or_else(|_| Err(ClientError::Closed.into())) }
+        let account = self.account.clone();
+        async move { account.tell(flushed.await.unwrap_or_else(|_| Err(ClientError::Closed.into()))) }
     }
 
     fn hash(&self, target: Target<'_>) -> u64 {
         self.shared.hasher.hash_one(target)
     }
 
-    /// An invalid write also goes to the task, because `flush` and `stop_on_failure` need its place
-    /// in the order.
+    /// An invalid write also goes to the task, because `flush` and stopping need its place in the
+    /// order.
     fn hand_over(&self, target: u64, operations: Vec<Operation>) -> PendingWrite {
         let encoded = self.encode(target, &Operations(operations));
         let bytes = WRITE_OVERHEAD_BYTES + encoded.as_ref().map_or(0, |write| write.bytes().len() as u64);
         let handed = self.shared.handed.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let (reply, result) = oneshot::channel();
+        self.account.take_write();
         let _ = self.commands.send(Command::Write(Write { bytes, reply }, encoded));
-        PendingWrite::new(result, self.finished.clone(), handed.saturating_sub(QUEUE_BYTES))
+        let fits_from = handed.saturating_sub(QUEUE_BYTES);
+        PendingWrite::new(result, self.finished.clone(), fits_from, self.account.clone())
     }
 
     fn encode(&self, target: u64, operations: &Operations) -> Result<Encoded, WriteError> {

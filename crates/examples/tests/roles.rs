@@ -195,7 +195,7 @@ async fn a14_a_narrow_reader_reads_its_range_and_learns_which_right_it_lacks() {
 async fn a_writer_loses_only_the_forbidden_writes_and_a_lock_needs_its_right() {
     let partners = Partners::start().await;
     let (acme, guest) = (&partners.clients["acme"], &partners.clients["guest"]);
-    let writer = acme.writer();
+    let writer = acme.writer().go_on_after_failure();
     let topic = |number| if number % 10 == 3 { "globex/log" } else { "acme/log" };
     let writes: Vec<_> = (0..40_u8).map(|number| (number, writer.append(topic(number), [number]))).collect();
     let mut written = Vec::new();
@@ -254,7 +254,7 @@ async fn a16_an_exhausted_budget_is_a_refusal_and_a_larger_one_ends_it() {
     assert_eq!((refused.denial(), refused.may_still_commit()), (Some(Denial::OverBudget), true));
     assert!(refused.to_string().contains("has exhausted its budget"), "{refused}");
 
-    let writer = acme.writer();
+    let writer = acme.writer().go_on_after_failure();
     assert_eq!(writer.append("acme/log", "1").await.unwrap_err().denial(), Some(Denial::OverBudget));
     let held = writer.append("acme/log", "2").await.unwrap_err();
     assert!(matches!(held, WriteError::NotSent(_)) && held.denial() == Some(Denial::OverBudget), "{held}");

@@ -127,12 +127,13 @@ async fn guide() -> Result {
 
     let writer = client.writer();
     for number in 0..2_000 {
-        writer.put(format!("item/{number}"), "in stock").queued().await;
+        writer.put(format!("item/{number}"), "in stock").queued().await?;
     }
     writer.flush().await?;
     let note = writer.append("imports", "2,000 items").await?;
     println!("{note} as entry {:?}", note.index());
 
+    let writer = client.writer().go_on_after_failure();
     let (film, title) = (writer.put("film", vec![0; 300_000]), writer.put("title", "Metropolis"));
     if let Err(error) = film.await {
         println!("{error}; may still commit: {}", error.may_still_commit());

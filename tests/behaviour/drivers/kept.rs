@@ -39,7 +39,7 @@ impl Kept {
     }
 
     pub(crate) async fn writes(&self, keys: &[Value]) -> Value {
-        let writer = self.writer.get_or_init(|| self.client.writer());
+        let writer = self.writer.get_or_init(|| self.client.writer().go_on_after_failure());
         let put = |key: &Value| writer.put_for(key.as_str().expect("a key"), "v", Duration::from_secs(600));
         let results = join_all(keys.iter().map(put)).await.into_iter();
         let answers = results.map(|result| result.map_or_else(|error| failed(&error.into()), |_| json!({})));

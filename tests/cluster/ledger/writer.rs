@@ -88,7 +88,7 @@ async fn the_largest_value_is_that_of_a_plain_put(client: &Client) {
     let Err(ClientError::TooLarge { size, .. }) = client.kv().put("large", vec![0; limit]).await else {
         panic!("a value as large as a transaction does not fit")
     };
-    let (largest, writer) = (limit - (size - limit), client.writer());
+    let (largest, writer) = (limit - (size - limit), client.writer().go_on_after_failure());
     let plain = client.kv().put("large", vec![1; largest + 1]).await.unwrap_err();
     let (too_large, fits) =
         (writer.put("large", vec![1; largest + 1]), writer.put("large", vec![2; largest]));
@@ -99,7 +99,7 @@ async fn the_largest_value_is_that_of_a_plain_put(client: &Client) {
 async fn a_refused_write_stays_out_once_the_key_is_registered(net: &Net<'_>) {
     let key = String::from_utf8(net.run(&["key", "new", "--out", "late.pem"]).stdout).unwrap();
     let client = builder(net, "late.pem").connect().await.unwrap();
-    let writer = client.writer();
+    let writer = client.writer().go_on_after_failure();
     let refused = writer.append("late", "refused").await.unwrap_err();
     assert_eq!((refused.code(), refused.may_still_commit()), (ErrorCode::Unregistered, true), "{refused}");
     let held = writer.append("late", "not sent").await.unwrap_err();
@@ -161,7 +161,7 @@ fn writes_keep_their_order_and_take_effect_once_through_outages() {
     let net = place.testnet(&[]);
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = builder(&net, "keys/client.pem").connect().await.unwrap();
-        let writer = client.with_timeout(Duration::from_secs(2)).writer();
+        let writer = client.with_timeout(Duration::from_secs(2)).writer().go_on_after_failure();
         let mut stream = Stream { writer, pending: Vec::new(), results: Vec::new() };
         stream.write_until_all_commit().await;
 

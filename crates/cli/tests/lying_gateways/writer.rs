@@ -22,7 +22,7 @@ async fn a_false_refusal_makes_a_writer_neither_repeat_nor_reorder() {
         (path.ends_with("/SubmitStream") && lies.load(Ordering::SeqCst)).then(|| changed(encoded, change))?
     };
     let (_, address) = Liar::start(&ledger.endpoints()[0], Box::new(refuse), "nothing").await;
-    let writer = client(&ledger, vec![address]).await.with_timeout(LONG).writer();
+    let writer = client(&ledger, vec![address]).await.with_timeout(LONG).writer().go_on_after_failure();
 
     let refused = writer.append("log", "first").await.unwrap_err();
     assert_eq!((refused.code(), refused.may_still_commit()), (ErrorCode::Unregistered, true));

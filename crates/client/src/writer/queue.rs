@@ -7,6 +7,7 @@
 
 mod flushes;
 
+use super::account::Account;
 use super::ledger::Sent;
 use super::results::{WriteError, Written};
 use super::settle::Doubt;
@@ -88,10 +89,11 @@ pub(super) struct Queue {
     flushes: Flushes,
     finished_bytes: u64,
     finished: watch::Sender<u64>,
+    account: Arc<Account>,
 }
 
 impl Queue {
-    pub(super) fn new(room: usize, finished: watch::Sender<u64>) -> Self {
+    pub(super) fn new(room: usize, finished: watch::Sender<u64>, account: Arc<Account>) -> Self {
         Self {
             room,
             most_writes: limits::MAX_OPERATIONS,
@@ -101,16 +103,17 @@ impl Queue {
             flights: BTreeMap::new(),
             doubts: VecDeque::new(),
             settling: None,
-            stops_on_failure: false,
+            stops_on_failure: true,
             stopped: None,
             flushes: Flushes::default(),
             finished_bytes: 0,
             finished,
+            account,
         }
     }
 
-    pub(super) fn stop_on_failure(&mut self) {
-        self.stops_on_failure = true;
+    pub(super) fn stop_on_failure(&mut self, stops: bool) {
+        self.stops_on_failure = stops;
     }
 
     pub(super) fn push(&mut self, write: Write, encoded: Result<Encoded, WriteError>) {
@@ -205,6 +208,7 @@ impl Queue {
     }
 
     fn on_commit(&mut self, entries: Vec<Entry>, proven: ProvenOutcome) {
+        self.account.commit(entries.len());
         self.most_writes = (2 * self.most_writes).min(limits::MAX_OPERATIONS);
         let (outputs, proven, mut position) = (proven.outputs(), Arc::new(proven), 0);
         for Entry { write, encoded, .. } in entries {
@@ -271,6 +275,7 @@ impl Queue {
         self.flushes.note_failure(number, &error);
         self.finish(write, Err(error.clone()));
         if self.stops_on_failure && self.stopped.as_ref().is_none_or(|(first, _)| number < *first) {
+            self.account.stop(&error);
             let cause = Arc::new(error);
             self.stopped = Some((number, cause.clone()));
             let later = self.take_waiting(self.place_of(number)..self.waiting.len());

@@ -16,7 +16,7 @@ const EMPTY_TURNS: usize = 2;
 pub(super) enum Command {
     Write(Write, Result<Encoded, WriteError>),
     Flush(oneshot::Sender<Result<(), WriteError>>),
-    StopOnFailure,
+    StopOnFailure(bool),
 }
 
 /// Runs until all senders of `commands` are dropped and every write has its result.
@@ -46,7 +46,7 @@ pub(super) async fn run(
             match command {
                 Command::Write(write, encoded) => queue.push(write, encoded),
                 Command::Flush(reply) => queue.flush(reply),
-                Command::StopOnFailure => queue.stop_on_failure(),
+                Command::StopOnFailure(stops) => queue.stop_on_failure(stops),
             }
         }
         if let Some(doubt) = queue.next_doubt() {

@@ -51,6 +51,12 @@ fn applied(model: &Model) -> Vec<String> {
     data.map(|data| String::from_utf8_lossy(data).into_owned()).collect()
 }
 
+/// A reliable ledger, and a writer that goes on after a failure.
+fn going_on(room: usize) -> (Model, Writer) {
+    let (model, writer) = Model::start(0, 0, room);
+    (model, writer.go_on_after_failure())
+}
+
 /// The runtime has no timers, so a writer that used one would panic.
 #[test]
 fn an_idle_writer_sends_at_once_and_a_busy_one_gathers() {
@@ -71,7 +77,7 @@ fn an_idle_writer_sends_at_once_and_a_busy_one_gathers() {
 
 #[tokio::test]
 async fn an_exhausted_budget_fails_all_writes_of_a_transaction_at_once() {
-    let (model, writer) = Model::start(0, 0, ROOM);
+    let (model, writer) = going_on(ROOM);
     model.state().is_over_budget = true;
     let writes: Vec<_> = (0..10).map(|_| writer.append("t", "lost")).collect();
     for write in writes {
@@ -165,13 +171,14 @@ async fn a_full_queue_makes_callers_wait() {
         until("a transaction leaves", || !model.state().sent.is_empty()).await;
         assert!(ready(waiting.queued()).is_none(), "writes in flight still count");
         model.hold(false);
-        ends(waiting.queued()).await;
+        ends(waiting.queued()).await.unwrap();
+        ends(writer.flush()).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn a_write_that_is_too_large_or_invalid_fails_alone() {
-    let (model, writer) = Model::start(0, 0, 1_000);
+    let (model, writer) = going_on(1_000);
     let fits = 1_000 - writer.encode(0, &Operations(vec![put("k", "")])).unwrap().bytes().len();
     let writes = [("k", 1), ("k", fits + 1), ("", 1), ("k", fits)];
     let [first, large, invalid, largest] = writes.map(|(key, bytes)| writer.put(key, vec![b'v'; bytes]));
@@ -223,10 +230,46 @@ fn the_end_of_the_runtime_is_an_error_that_promises_nothing() {
 }
 
 #[tokio::test]
+async fn by_default_a_failed_append_leaves_no_hole_and_ends_a_loop() {
+    let (model, writer) = Model::start(0, 0, ROOM);
+    ["a", BAD_DATA, "c"].into_iter().for_each(|entry| drop(writer.append("t", entry)));
+    let error = ends(writer.flush()).await.unwrap_err();
+    let later = writer.append("t", "d");
+    assert_eq!(ends(later.queued()).await.unwrap_err().to_string(), error.to_string());
+    assert!(matches!(ends(later).await, Err(WriteError::NotSent(_))));
+    assert_eq!(applied(&model), ["a"]);
+}
+
+#[test]
+fn queued_writes_that_are_lost_without_a_flush_are_a_panic() {
+    for (data, is_held, flushes, panics) in [
+        ("v", true, false, true),
+        (BAD_DATA, false, false, true),
+        (BAD_DATA, false, true, false),
+        ("v", false, false, false),
+    ] {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let writer = runtime.block_on(async {
+            let (model, writer) = Model::start(0, 0, ROOM);
+            model.hold(is_held);
+            writer.put("k", data).queued().await.unwrap();
+            until("the write has its result", || is_held || *writer.finished.borrow() > 0).await;
+            if flushes {
+                ends(writer.flush()).await.unwrap_err();
+            }
+            writer
+        });
+        drop(runtime);
+        let end = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(writer)));
+        assert_eq!(end.is_err(), panics, "{data}, held: {is_held}, flushed: {flushes}");
+    }
+}
+
+#[tokio::test]
 async fn many_failures_do_not_resend_their_neighbours_again_and_again() {
     const WRITES: usize = 1_000;
     for period in [1, 2, 30] {
-        let (model, writer) = Model::start(0, 0, ROOM);
+        let (model, writer) = going_on(ROOM);
         let entry = |number: usize| if number.is_multiple_of(period) { BAD_DATA } else { "good" };
         (0..WRITES).for_each(|number| drop(writer.append("t", entry(number))));
         ends(writer.flush()).await.unwrap_err();
@@ -238,7 +281,7 @@ async fn many_failures_do_not_resend_their_neighbours_again_and_again() {
 
 #[tokio::test]
 async fn a_failure_reaches_each_flush_that_covers_it_and_is_not_lost_with_one() {
-    let (_model, writer) = Model::start(0, 0, ROOM);
+    let (_model, writer) = going_on(ROOM);
     drop(writer.put("k", BAD_DATA));
     let (first, overlapping) = (writer.flush(), writer.flush());
     assert!(ends(first).await.is_err() && ends(overlapping).await.is_err());
@@ -256,7 +299,7 @@ async fn writes_behind_an_unsettled_transaction_are_not_sent_and_later_ones_try_
         (Fate::RequestLost, ErrorCode::Unknown, &["doubtful", "third"][..]),
         (Fate::Refused, ErrorCode::Unregistered, &["third"]),
     ] {
-        let (model, writer) = Model::start(0, 0, ROOM);
+        let (model, writer) = going_on(ROOM);
         model.state().script = [fate, fate].into();
         assert!(ends(writer.append("t", "doubtful")).await.unwrap_err().may_still_commit());
         let error = ends(writer.append("t", "second")).await.unwrap_err();
@@ -270,7 +313,7 @@ async fn writes_behind_an_unsettled_transaction_are_not_sent_and_later_ones_try_
 
 #[tokio::test]
 async fn a_cancellation_that_expires_before_its_transaction_settles_nothing() {
-    let (model, writer) = Model::start(0, 0, ROOM);
+    let (model, writer) = going_on(ROOM);
     model.state().script = [Fate::Refused].into();
     model.state().skew = 5 * VALID_FOR;
     ends(writer.put("k", "old")).await.unwrap_err();

@@ -150,7 +150,7 @@ impl System {
             };
             return load(case.clients, duration, &pids, write).await;
         }
-        let writer = signers[0].writer();
+        let writer = signers[0].writer().go_on_after_failure();
         let write = move |client, number| {
             let write = writer.put(key(client, number), vec![b'x'; case.size]);
             async move { write.await.map(drop).map_err(|why| why.to_string()) }

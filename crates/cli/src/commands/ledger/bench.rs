@@ -153,7 +153,7 @@ pub(crate) async fn run(context: &Context, options: &Bench) -> Result {
         Some(0) => return Err(Failure::new(ErrorCode::Usage).what("--rate must be at least 1")),
         rate => rate.map(|rate| Duration::from_nanos(1_000_000_000 / rate)),
     };
-    let writer = options.writer.then(|| loads[0].client.writer());
+    let writer = options.writer.then(|| loads[0].client.writer().go_on_after_failure());
     let running = match (writer, interval) {
         (Some(writer), _) => writer_loop(loads, writer, interval, measured.clone()),
         (None, None) => closed_loop(loads, measured.clone()),

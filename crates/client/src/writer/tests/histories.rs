@@ -157,7 +157,7 @@ impl Caller {
 
 async fn run(history: &History) -> Seen {
     let (model, writer) = Model::start(history.seed, history.faults, ROOM);
-    let writer = if history.stops { writer.stop_on_failure() } else { writer };
+    let writer = if history.stops { writer } else { writer.go_on_after_failure() };
     let mut caller = Caller::default();
     for step in &history.steps {
         match *step {
