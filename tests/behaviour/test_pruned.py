@@ -141,9 +141,10 @@ def test_commands_name_pruned_blocks(ledger, dead_first, writes):
         done = ledger.attempt("-o", "json", *line.split())
         return done.returncode, json.loads(done.stderr.splitlines()[-1])["code"]
 
-    history = said(ledger, "kv history doc")
+    history = json.loads(ledger.attempt("-o", "json", "kv", "history", "doc").stdout)
     assert history["writes"][0]["value"] == "last" and history["complete_from"] > 1
     for line in (
+        "kv history doc",
         "block show 1",
         "block list --from-block 1",
         "block watch --from-block 1",

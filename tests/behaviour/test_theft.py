@@ -160,7 +160,7 @@ def test_only_the_disclosure_of_its_own_write_shows_that_the_author_has_sent_a_v
     run(ledger, "kv put offer 40 --for client --receipt own.json", "seller")
     save_stored(ledger, "offer", "offer")
     height = document(ledger, "kv put offer --file offer --receipt copy.json")["height"]
-    document(ledger, "kv get offer --receipt read.json", "seller")
+    document(ledger, "kv get offer --consistency ordered --receipt read.json", "seller")
     for name, words in [("own", "who is the author"), ("copy", "who is not the author"), ("read", "who wrote it")]:
         (ledger.folder / "shown.json").write_text(run(ledger, f"receipt disclose {name}.json --open own.reader"))
         text, found = run(ledger, "receipt verify shown.json"), document(ledger, "receipt verify shown.json")

@@ -177,7 +177,7 @@ public class ReadProxy {
   }
 
   static Proven verify(String proof) throws ApiException {
-    return api.verify(new VerifyRequest().proof(proof));
+    return api.verify(new VerifyRequest().proof(proof).expect("any"));
   }
 
   static String revision(Outcome outcome) {

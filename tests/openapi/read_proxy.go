@@ -182,7 +182,7 @@ func list(r ListRequest) *Page { return body(api.List(ctx).ListRequest(r).Execut
 func query(r QueryRequest) *Answer { return body(api.Query(ctx).QueryRequest(r).Execute()) }
 
 func verify(proof string) *Proven {
-	return body(api.Verify(ctx).VerifyRequest(VerifyRequest{Proof: proof}).Execute())
+	return body(api.Verify(ctx).VerifyRequest(VerifyRequest{Proof: proof, Expect: new("any")}).Execute())
 }
 
 func revision(outcome *Outcome) string { return fmt.Sprint(outcome.Height, ".", *outcome.Index) }

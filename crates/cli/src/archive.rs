@@ -127,6 +127,11 @@ pub(crate) async fn if_sealed(client: &Client, id: TransactionId, failure: Failu
         .fix("if the report names another archive, ask that one first")
 }
 
+/// Whether every gateway answers, and says that its ledger is sealed.
+pub(crate) async fn is_archive(client: &Client) -> bool {
+    client.status().await.iter().all(|(_, status)| status.as_ref().is_ok_and(|status| status.sealed))
+}
+
 /// The height and the time of the oldest block that the gateways have.
 async fn first_block(client: &Client) -> Option<(u64, u64)> {
     let block = match client.block(1).await {

@@ -236,13 +236,13 @@ impl Context {
         context.builder()?.relay().await.map_err(|error| self.not_connected(error))
     }
 
-    /// Connects a client. If there is no key, the client can only read.
+    /// Connects a client. If there is no key, the client can only read. Under a lock, its writes are fenced.
     pub(crate) async fn client(&self, valid_for: Option<Duration>) -> Result<Client> {
         let mut builder = self.builder()?;
         if let Some(valid_for) = valid_for {
             builder = builder.valid_for(valid_for);
         }
-        self.connect(builder).await
+        crate::fences::apply(self.connect(builder).await?)
     }
 
     /// Connects a client whose gateways never change, so that its reports can be compared.

@@ -2,7 +2,7 @@
 
 use crate::escape::shell_word;
 use crate::failure::Failure;
-use quorate_client::{Denial, Outcome, ProvenOutcome};
+use quorate_client::{Denial, Operation, Outcome, ProvenOutcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::operation;
 use quorate_types::roles::{KeyRange, Need, Permission, Verb};
@@ -46,6 +46,16 @@ pub(crate) fn of(outcome: &Outcome) -> Option<Failure> {
             .fix("or let an operator raise the budget: quorate role budget ROLE SIZE")
     };
     Some(match denial {
+        Denial::MissingRight { operation, need }
+            if matches!(operations.get(operation as usize), Some(Operation::Guard { .. })) =>
+        {
+            grant(
+                failure
+                    .what(format!("this key may not {need}"))
+                    .why(format!("a write that is fenced by a lock needs this right{place}")),
+                &narrowest(operations.get(operation as usize)?.need()),
+            )
+        }
         Denial::MissingRight { operation, need } => grant(
             failure
                 .what(format!("this key may not {need}"))
@@ -63,6 +73,11 @@ pub(crate) fn of(outcome: &Outcome) -> Option<Failure> {
                 .what("this key has exhausted its budget")
                 .why(format!("it has added as many bytes as its roles allow per day{place}")),
         ),
+        Denial::NoBudget => failure
+            .what("this key may not write")
+            .why(format!("its budget is zero{place}"))
+            .fix(format!("see the key's roles: quorate client show {sender}"))
+            .fix("an operator can give one of them a budget: quorate role budget ROLE SIZE"),
         other => failure.why(format!("{other}{place}")).fix(other.fix()),
     })
 }

@@ -58,6 +58,7 @@ mod dev_ledger;
 mod diagnosis;
 mod escape;
 mod failure;
+mod fences;
 mod founding;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;

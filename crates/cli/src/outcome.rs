@@ -32,7 +32,8 @@ pub(crate) struct Write {
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
 pub(crate) struct Fence {
-    /// Fail unless the lock NAME is still held with this fencing token
+    /// Fail unless the lock NAME is still held with this fencing token. Under `quorate lock`, that lock is
+    /// checked without this option
     #[arg(long, value_name = "NAME:TOKEN", value_parser = fence)]
     fence: Option<(String, u64)>,
 }
@@ -45,6 +46,20 @@ impl Fence {
         }
         let guard = self.fence.map(|(name, fence)| Operation::Guard { name: name.into_bytes(), fence });
         Ok(Operations(guard.into_iter().chain(operations).collect()))
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Expect {
+    /// Outcomes for which the exit code is 0: with `any`, also that of a transaction that had no effect
+    #[arg(long, value_name = "OUTCOME", value_parser = ["committed", "any"], default_value = "committed")]
+    expect: String,
+}
+
+impl Expect {
+    pub(crate) fn is_any(&self) -> bool {
+        self.expect == "any"
     }
 }
 

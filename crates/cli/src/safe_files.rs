@@ -102,7 +102,11 @@ fn draft(path: &Path, bytes: &[u8], mode: u32, old: Option<&Metadata>) -> io::Re
     let draft =
         tempfile::Builder::new().prefix(DRAFT_BEGINS).make_in(folder, |draft| open_new(draft, mode))?;
     if let Some(old) = old {
-        fchown(draft.as_file(), Some(old.uid()), Some(old.gid()))?;
+        // A service's filter of system calls may forbid this call, and kill the process for it.
+        let new = draft.as_file().metadata()?;
+        if (new.uid(), new.gid()) != (old.uid(), old.gid()) {
+            fchown(draft.as_file(), Some(old.uid()), Some(old.gid()))?;
+        }
         draft.as_file().set_permissions(old.permissions())?;
     }
     fill(draft.as_file(), bytes)?;

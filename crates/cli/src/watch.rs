@@ -38,7 +38,12 @@ pub(crate) struct Watch {
     /// Pass each value to COMMAND on standard input instead of in QUORATE_WATCH_VALUE
     #[arg(long, requires = "command")]
     stdin: bool,
+    /// Pass each name to COMMAND only in QUORATE_WATCH_KEY_HEX, which can also hold a zero byte
+    #[arg(long, requires = "command")]
+    hex_key: bool,
     /// Command to run for each event; the runs never overlap
+    ///
+    /// Without --cursor, the watch ends when the command fails, with the command's exit code.
     ///
     /// It gets the environment variables QUORATE_WATCH_EVENT, _ID, _HEIGHT, _REV, _KEY (the key, topic or
     /// contract), _KEY_HEX, _VALUE (the value, entry or request), _INDEX (that of an entry), and _AUTHOR and

@@ -5,6 +5,7 @@ mod authors;
 mod blocked;
 mod contract;
 mod download;
+mod fences;
 mod names;
 mod raises;
 mod readers;
@@ -40,6 +41,7 @@ use crate::submit::Submitter;
 use quorate_crypto::Ed25519Signer;
 use quorate_custody::SigningKey;
 use quorate_proof::TrustRoot;
+use quorate_types::Operation;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -71,6 +73,8 @@ pub struct Client {
     followers: Arc<Followers>,
     known_readers: Arc<readers::KnownReaders>,
     pub(crate) lock_lines: Arc<Lines>,
+    /// See [`Client::fenced`].
+    pub(crate) guards: Arc<[Operation]>,
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
     /// The overall time limit for a read that needs no quorum. Only [`Client::with_timeout`] sets
@@ -102,6 +106,7 @@ impl Client {
             followers: Followers::new(pool.clone()),
             known_readers: Arc::default(),
             lock_lines: Arc::default(),
+            guards: Arc::default(),
             pool,
             timeout,
             read_timeout: None,

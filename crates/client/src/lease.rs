@@ -447,6 +447,8 @@ impl Client {
 struct Decision {
     /// Whether the transaction took effect.
     committed: bool,
+    /// Whether it has released a lease that was still held.
+    has_released: bool,
     lease: Option<Lease>,
     /// The time of the block that executed the transaction.
     time: LedgerTime,
@@ -462,14 +464,15 @@ async fn decide(client: &Client, operations: Vec<Operation>) -> Result<Decision,
         _ => None,
     };
     let time = proven.verified.time;
+    let has_released = proven.outputs() == [OperationOutput::Done { existed: true }];
     match (&outcome, proven.failure()) {
-        (Outcome::Committed(_), _) => Ok(Decision { committed: true, lease, time }),
+        (Outcome::Committed(_), _) => Ok(Decision { committed: true, has_released, lease, time }),
         // A13: only a client that may read the lease learns its holder.
         (_, Some((FailReason::LeaseHeld, _))) if lease.is_none() => {
             Err(LeaseError::Undecided(Box::new(outcome)))
         }
         (Outcome::Failed(_), Some((FailReason::LeaseHeld | FailReason::LeaseLost, _))) => {
-            Ok(Decision { committed: false, lease, time })
+            Ok(Decision { committed: false, has_released, lease, time })
         }
         _ => Err(LeaseError::Undecided(Box::new(outcome))),
     }
@@ -552,8 +555,16 @@ impl Candidate {
     /// Fails in the same cases as [`Client::execute`]. Also returns [`LeaseError::Undecided`] if
     /// the transaction has no receipt.
     pub async fn give_back(&self) -> Result<(), LeaseError> {
+        self.release().await.map(drop)
+    }
+
+    /// Like [`Candidate::give_back`], but returns whether this candidate still held the lease.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Candidate::give_back`].
+    pub async fn release(&self) -> Result<bool, LeaseError> {
         let operation = Operation::Release { name: self.name.clone(), holder: self.holder };
-        decide(&self.client, vec![operation]).await.map(|_| ())
+        Ok(decide(&self.client, vec![operation]).await?.has_released)
     }
 
     fn acquire(&self) -> Operation {

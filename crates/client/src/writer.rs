@@ -25,7 +25,7 @@ use account::Account;
 use ledger::Ledger;
 use patience::Patient;
 use queue::{Encoded, Queue, Write};
-use quorate_types::{Operation, Operations};
+use quorate_types::{Operation, Operations, limits};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,7 +45,8 @@ impl Client {
     /// # Panics
     /// If called outside a Tokio runtime.
     pub fn writer(&self) -> Writer {
-        Writer::start(Patient::new(self.clone()), self.max_transaction_bytes(), self.payload_room())
+        let room = (self.payload_room(), limits::MAX_OPERATIONS.saturating_sub(self.guards.len()));
+        Writer::start(Patient::new(self.clone()), self.max_transaction_bytes(), room)
     }
 }
 
@@ -109,11 +110,19 @@ enum Target<'a> {
 }
 
 impl Writer {
-    fn start(ledger: impl Ledger + 'static, most_bytes: usize, room: usize) -> Self {
+    fn start(
+        ledger: impl Ledger + 'static,
+        most_bytes: usize,
+        (room, most_operations): (usize, usize),
+    ) -> Self {
         let (commands, receiver) = mpsc::unbounded_channel();
         let (finishing, finished) = watch::channel(0);
         let account = Arc::<Account>::default();
-        tokio::spawn(task::run(ledger, Queue::new(room, finishing, account.clone()), receiver));
+        tokio::spawn(task::run(
+            ledger,
+            Queue::new(room, most_operations, finishing, account.clone()),
+            receiver,
+        ));
         let shared = Shared { most_bytes, room, hasher: RandomState::new(), handed: 0.into() };
         Self { shared: Arc::new(shared), commands, finished, account }
     }

@@ -146,6 +146,14 @@ impl Judge {
         self.cause(&lock(&self.findings)).map_or(Ok(()), |(_, why)| Err(why))
     }
 
+    /// Says so if the gateways serve another ledger. That explains a failed read, but proves nothing.
+    pub(crate) fn other_ledger(&self) -> Option<String> {
+        self.pulse
+            .trouble()
+            .filter(|trouble| matches!(trouble, Trouble::OtherLedger(_)))
+            .map(|it| it.to_string())
+    }
+
     pub(crate) fn can_read(&self) -> bool {
         lock(&self.findings).unread.is_none()
     }

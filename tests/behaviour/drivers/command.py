@@ -43,7 +43,7 @@ CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
     "put": ("kv put {0} {1}", outcome),
     "cas": ("kv cas {0} {2} --expect {1}", outcome),
     "submit": ("tx submit --hex {0}", outcome),
-    "outcome": ("tx status {0}", outcome),
+    "outcome": ("tx status {0} --expect any", outcome),
     "transaction": ("tx show {0}", None),
     "get": ("kv get {0} --consistency {1}", lambda said: said["value"]),
     "list": ("kv list {0}", pairs),

@@ -50,7 +50,8 @@ def submit(address: str, signed: str) -> Answer:
         gist, outcome = error.problem["code"], error.problem["outcome"]
     # One outcome has several receipts, so the result has what this one proves.
     try:
-        return {"gist": gist, "whole": outcome | {"receipt": post(address, "verify", proof=outcome["receipt"])}}
+        proven = post(address, "verify", proof=outcome["receipt"], expect="any")
+        return {"gist": gist, "whole": outcome | {"receipt": proven}}
     except ProblemError as error:
         return {"crash": f"the proxy refuses its own receipt: {error.problem}"}
 

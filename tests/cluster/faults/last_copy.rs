@@ -30,7 +30,12 @@ fn is_ready(net: &Net<'_>, node: usize) -> bool {
 
 /// What `node` answers about block 1 and the first topic entry on each route.
 fn answers(net: &Net<'_>, node: usize, txid: &str) -> [String; 4] {
-    let paths = ["/v1/blocks/1", "/v1/events?from=1", "/v1/topics/log", &format!("/v1/tx/{txid}")];
+    let paths = [
+        "/v1/blocks/1",
+        "/v1/events?from=1",
+        "/v1/topics/log?read=local",
+        &format!("/v1/tx/{txid}?expect=any"),
+    ];
     paths.map(|path| get(&net.api(node), path))
 }
 
@@ -105,7 +110,8 @@ fn d8_a_backup_mends_a_block_that_every_member_has_lost() {
     let needless = net.fail(&words("node supply saved --dir node0"), 1).to_string();
     assert!(needless.contains("lacks no block"), "{needless}");
     (0..4).for_each(|node| flip(&net, node, &written[1].entry));
-    let is_unreadable = |node| get(&net.api(node), "/v1/topics/log?from=1").starts_with("HTTP/1.1 503");
+    let is_unreadable =
+        |node| get(&net.api(node), "/v1/topics/log?read=local&from=1").starts_with("HTTP/1.1 503");
     assert!((0..4).all(is_unreadable));
     last_advised(&net, "node0");
     as_printed(&net, "quorate node supply", "node0", ("/backups/trade", "saved"));

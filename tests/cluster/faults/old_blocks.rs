@@ -76,9 +76,9 @@ fn json_at(net: &Net<'_>, node: usize, path: &str) -> Value {
 pub(super) fn serves(net: &Net<'_>, node: usize, written: &[Written]) {
     for Written { entry, txid } in written {
         let index = entry.rsplit('-').next().unwrap();
-        let read = json_at(net, node, &format!("/v1/topics/log?from={index}&limit=1"));
+        let read = json_at(net, node, &format!("/v1/topics/log?read=local&from={index}&limit=1"));
         assert!(read["entries"][0].to_string().contains(entry), "node{node}: {read}");
-        let outcome = json_at(net, node, &format!("/v1/tx/{txid}"));
+        let outcome = json_at(net, node, &format!("/v1/tx/{txid}?expect=any"));
         let receipt = outcome["receipt"].as_str().unwrap_or_else(|| panic!("node{node}: {outcome}"));
         std::fs::write(net.dir().join("receipt.json"), receipt).unwrap();
         net.succeed(&["receipt", "verify", "receipt.json"]);
@@ -132,7 +132,8 @@ fn d8_a_flipped_bit_on_each_replica_costs_no_entry_and_no_receipt() {
         until("the replica votes, and shows no gap", || all_equal(&net) && has_no_gap(&net, node));
     }
     // Mending reads the index. Damage there must lead to a repair, and not end the process.
-    let height = json_at(&net, 0, "/v1/topics/log?limit=1")["entries"][0]["height"].as_u64().unwrap();
+    let height =
+        json_at(&net, 0, "/v1/topics/log?read=local&limit=1")["entries"][0]["height"].as_u64().unwrap();
     flip(&net, 0, &written[0].entry);
     for path in index_files(&net, 0) {
         let byte = std::fs::read(&path).unwrap()[40];
@@ -161,8 +162,9 @@ fn d8_a_gap_shows_until_a_peer_closes_it() {
     assert_eq!(metric(&net, 0, "quorate_history_damaged_files"), 1.0);
     let why: Value = serde_json::from_slice(&net.run(&["-o", "json", "why"]).stdout).unwrap();
     assert!(why["findings"].as_array().unwrap().iter().any(|finding| finding["phase"] == "history"), "{why}");
-    let receipt =
-        |at: usize| json_at(&net, 0, &format!("/v1/tx/{}", written[at].txid))["receipt"].is_string();
+    let receipt = |at: usize| {
+        json_at(&net, 0, &format!("/v1/tx/{}?expect=any", written[at].txid))["receipt"].is_string()
+    };
     assert_eq!([0, 2, 3, 4].map(receipt), [true, true, false, true]);
     // The two damaged replicas mend each other.
     net.succeed(&["testnet", "start", "1"]);
@@ -202,13 +204,13 @@ fn d8_a_block_that_nobody_can_read_misleads_no_client_and_holds_up_no_replica() 
         let host = format!("Host: {address}\r\n");
         read_to_string(send(&address, "POST /v1/tx?wait_ms=30000", &host, &signed.to_string())).unwrap()
     };
-    let outcome = || get(&address, &format!("/v1/tx/{}", signed["txid"].as_str().unwrap()));
+    let outcome = || get(&address, &format!("/v1/tx/{}?expect=any", signed["txid"].as_str().unwrap()));
     until("the replica is ready", || get(&address, "/readyz").starts_with("HTTP/1.1 200"));
     let answer = resend();
     assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("Q0503"), "{answer}");
     assert!(outcome().contains("has yet to fetch or index its block (Q0503)"), "{}", outcome());
     for address in [net.api(0), net.api(1)] {
-        let read = get(&address, "/v1/topics/log?from=5");
+        let read = get(&address, "/v1/topics/log?read=local&from=5");
         assert!(read.starts_with("HTTP/1.1 503") && read.contains("Q0503"), "{read}");
         let error = net
             .fail(
@@ -242,11 +244,11 @@ fn d8_a_block_that_nobody_can_read_misleads_no_client_and_holds_up_no_replica() 
     until("the alarm ends", || !alarm().contains("gap") && has_no_gap(&net, 0));
     until("the answer is final", || resend().contains("Q0509"));
     assert!(outcome().contains("has given up its block (Q0509)"), "{}", outcome());
-    for path in ["/v1/topics/log?from=5".to_owned(), format!("/v1/blocks/{}", lost.unwrap())] {
+    for path in ["/v1/topics/log?read=local&from=5".to_owned(), format!("/v1/blocks/{}", lost.unwrap())] {
         let read = get(&address, &path);
         assert!(read.starts_with("HTTP/1.1 404") && read.contains("Q0509"), "{read}");
     }
-    assert!(get(&address, "/v1/topics/log?from=4&limit=1").contains("entry-number-4"));
+    assert!(get(&address, "/v1/topics/log?read=local&from=4&limit=1").contains("entry-number-4"));
 }
 
 #[test]

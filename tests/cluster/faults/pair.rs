@@ -34,7 +34,7 @@ fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
     assert_eq!(standby["state"], "standby");
     assert_eq!(standby["rules"][0]["active"], standby["rules"][0]["known"], "both have the newest rules");
     until_says(&net, "why", "in-step", 0);
-    let current = "/v1/kv/a?read=current";
+    let current = "/v1/kv/a";
     assert!((0..2).all(|node| is_ok(&net, node, "/readyz") && is_ok(&net, node, current)));
     assert!(get(&net.api(1), "/v1/status").contains(r#""pair":{"state":"following""#));
     assert!(get(&net.api(1), "/v1/members").contains(r#""quorum":1"#));
@@ -89,8 +89,8 @@ fn p4_a_pair_goes_on_without_its_standby_and_stops_without_its_primary() {
     until("the standby is not ready", || {
         get(&net.api(1), "/readyz").contains("does not hear the primary, node0")
     });
-    assert!(get(&net.api(1), &format!("{current}&wait_ms=200")).contains("the primary, node0, must report"));
-    assert!(is_ok(&net, 1, "/v1/kv/a"), "local reads go on");
+    assert!(get(&net.api(1), &format!("{current}?wait_ms=200")).contains("the primary, node0, must report"));
+    assert!(is_ok(&net, 1, "/v1/kv/a?read=local"), "local reads go on");
 
     net.succeed(&["testnet", "start", "0"]);
     net.json(&["kv", "put", "a", "2"]);

@@ -123,7 +123,7 @@ fn d9_a_fetched_state_costs_no_block_that_the_peers_have_pruned() {
     let net = pair(&place, &[0], 2);
     let [_primary, standby] = ["node0", "node1"].map(|node| start(&net, node, &[]));
     net.json(&["topic", "append", "log", "oldest"]);
-    until("the standby has the entry", || get(&net.api(1), "/v1/topics/log").contains("oldest"));
+    until("the standby has the entry", || get(&net.api(1), "/v1/topics/log?read=local").contains("oldest"));
     prune(&net, 0);
     stop_standby(&net, standby);
     // A replica that has missed the end of an epoch fetches a state.
@@ -132,7 +132,7 @@ fn d9_a_fetched_state_costs_no_block_that_the_peers_have_pruned() {
     let _standby = start(&net, "node1", &[]);
     let logged = |text| std::fs::read_to_string(net.dir().join("node1/run.log")).unwrap().contains(text);
     until("the standby has its history back", || logged("state_installed") && logged("the blocks from 1 on"));
-    assert!(get(&net.api(1), "/v1/topics/log").contains("oldest"));
+    assert!(get(&net.api(1), "/v1/topics/log?read=local").contains("oldest"));
     until("the spare files are gone", || files(&net, "node1/data/blocks", "kept").is_empty());
 }
 

@@ -24,14 +24,24 @@ pub(crate) fn first_file(net: &Net<'_>, node: usize) -> String {
 }
 
 /// Checks the `history` command after all replicas have pruned the blocks that held the test's
-/// first writes. The command must list the later writes, and report that the older history is
-/// missing.
+/// first writes. The command must list the later writes, and fail because the older history
+/// is missing.
 fn histories_say_what_is_missing(net: &Net<'_>) {
-    assert_eq!(net.json(&["history", "early"])["writes"], json!([]));
-    let late = net.json(&["history", "late"]);
+    let partial = |arguments: &[&str]| {
+        let output = net.run(&[&["-o", "json", "-q"], arguments].concat());
+        let failure: serde_json::Value = serde_json::from_slice(&output.stderr).unwrap();
+        assert_eq!((output.status.code(), &failure["code"]), (Some(3), &json!("Q0509")), "{failure}");
+        let fix = failure["fix"][1].as_str().and_then(|fix| fix.split_once(": ")).unwrap().1;
+        let listed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        let asked = net.json(&[arguments, &Vec::from_iter(fix.split(' '))].concat());
+        assert_eq!(asked["writes"], listed["writes"], "{fix}");
+        listed
+    };
+    assert_eq!(partial(&["history", "early"])["writes"], json!([]));
+    let late = partial(&["history", "late"]);
     assert_eq!(late["writes"].as_array().map(Vec::len), Some(1), "{late}");
     assert!(late["complete_from"].as_u64() > Some(1), "{late}");
-    let log = net.json(&["history", "--topic", "log"]);
+    let log = partial(&["history", "--topic", "log"]);
     assert_eq!((&log["writes"][0]["value"], &log["complete_from"]), (&json!("late"), &json!(1)), "{log}");
 }
 

@@ -162,8 +162,8 @@ fn d4_no_answer_denies_what_the_index_has_yet_to_get() {
         until("the node listens", || TcpStream::connect(&address).is_ok());
         let asked = [
             ask("GET /v1/status", ""),
-            ask(&format!("GET /v1/tx/{txid}"), ""),
-            ask("GET /v1/topics/log", ""),
+            ask(&format!("GET /v1/tx/{txid}?expect=any"), ""),
+            ask("GET /v1/topics/log?read=local", ""),
             ask("POST /v1/tx?wait_ms=30000", &signed.to_string()),
         ];
         let [status, outcome, entries, again] = asked.map(Answer::of);
@@ -173,7 +173,7 @@ fn d4_no_answer_denies_what_the_index_has_yet_to_get() {
         assert!(again.status == 503 || again.json()["receipt"].is_string(), "{}", again.body);
 
         until("the index is whole", || count_logged(&net, 0, "index_rebuilt") > rebuilt);
-        assert!(Answer::of(ask("GET /v1/topics/log", "")).body.contains("the oldest entry"));
+        assert!(Answer::of(ask("GET /v1/topics/log?read=local", "")).body.contains("the oldest entry"));
         status.body.contains("are not indexed yet")
             && waits
             && entries.body.contains("still fetching or indexing")

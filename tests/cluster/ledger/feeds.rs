@@ -106,7 +106,7 @@ fn a_cursor_is_exact_and_serves_one_watch() {
     net.up();
     each_run_continues_within_a_block(&net);
     a_command_that_is_left_over_ends_first(&net);
-    what_fits_no_variable_takes_another_way(&net);
+    what_fits_no_variable_needs_an_option(&net);
     wrong_cursors_are_refused(&net);
     pruning_overtakes_only_a_stopped_watch(&net);
 }
@@ -175,24 +175,31 @@ fn a_command_that_is_left_over_ends_first(net: &Net<'_>) {
     assert!(order.starts_with("append mail 0 hello\n") && order.ends_with("old\nnew\nnew\n"), "{order}");
 }
 
-fn what_fits_no_variable_takes_another_way(net: &Net<'_>) {
+fn what_fits_no_variable_needs_an_option(net: &Net<'_>) {
     let script = r#"echo "${QUORATE_WATCH_KEY-unset} $QUORATE_WATCH_KEY_HEX ${QUORATE_WATCH_VALUE-unset}" > got
         cat >> got"#;
     let long = "x".repeat(140_000);
-    for (key, value, expected) in [
-        ("v/a", "plain", "v/a 762f61 plain\n".to_owned()),
-        ("v/\0", "plain", "unset 762f00 plain\n".to_owned()),
-        ("v/a", "a\0b", "v/a 762f61 unset\na\0b".to_owned()),
-        ("v/a", long.as_str(), format!("v/a 762f61 unset\n{long}")),
+    for (key, value, option, expected) in [
+        ("v/a", "plain", "", "v/a 762f61 plain\n".to_owned()),
+        ("v/\0", "plain", "--hex-key", "unset 762f00 plain\n".to_owned()),
+        ("v/a", "a\0b", "--stdin", "v/a 762f61 unset\na\0b".to_owned()),
+        ("v/a", long.as_str(), "--stdin", format!("v/a 762f61 unset\n{long}")),
     ] {
         let height = submit(net, [put(key, value)]);
         for cursor in ["", "--cursor v.cursor"] {
             write(net, "got", "");
-            let line = format!("-q kv watch --prefix v/ --from {height} --once {cursor} -- sh -c");
-            let output = net.run(&[words(&line), vec![script]].concat());
-            let notes = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success() && read(net, "got") == expected, "{line}: {notes}");
-            assert_eq!(notes.contains("is not set"), expected.contains("unset"), "{notes}");
+            let run = |option: &str| {
+                let line =
+                    format!("-q kv watch --prefix v/ --from {height} --once {cursor} {option} -- sh -c");
+                let output = net.run(&[words(&line), vec![script]].concat());
+                (output.status.success(), String::from_utf8_lossy(&output.stderr).into_owned())
+            };
+            if !option.is_empty() {
+                let (succeeded, notes) = run("");
+                assert!(!succeeded && notes.contains(option) && read(net, "got").is_empty(), "{notes}");
+            }
+            let (succeeded, notes) = run(option);
+            assert!(succeeded && read(net, "got") == expected, "{key:?} {cursor}: {notes}");
         }
     }
     if cfg!(target_os = "linux") {
@@ -205,8 +212,8 @@ fn what_fits_no_variable_takes_another_way(net: &Net<'_>) {
             net.place.command_of(Path::new("sh"), &["-c", r#"ulimit -s 8192; exec "$@""#, "sh"]);
         crowded.arg(watch.get_program()).args(watch.get_args()).current_dir(net.dir());
         let output = crowded.envs((0..16).map(|number| (format!("PAD{number}"), value))).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        assert!(read(net, "got").starts_with("v/a 762f61 unset\n") && read(net, "got").ends_with(value));
+        let notes = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && notes.contains("add --stdin"), "{notes}");
     }
 }
 

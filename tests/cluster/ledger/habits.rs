@@ -4,7 +4,7 @@ use crate::ledger::outcomes::late;
 use crate::tools::commands::check;
 use serde_json::{Value, json};
 use std::process::Stdio;
-use support::harness::{Net, Place, until};
+use support::harness::{Net, Place, until, words};
 
 fn text(net: &Net<'_>, arguments: &[&str]) -> String {
     let output = net.run(arguments);
@@ -19,6 +19,7 @@ fn the_commands_of_a_client_fit_together() {
     reading_writes_nothing(&net);
     proofs_are_of_the_right_transaction(&net);
     every_write_takes_a_fence(&net);
+    a_holder_without_its_lock_writes_nothing(&net);
 }
 
 fn reading_writes_nothing(net: &Net<'_>) {
@@ -29,7 +30,14 @@ fn reading_writes_nothing(net: &Net<'_>) {
     let without_key = net.place.succeed(&["--genesis", "net/genesis.toml", "-o", "json", "kv", "get", "a"]);
     let without_key: Value = serde_json::from_str(&without_key).unwrap();
     assert_eq!((&without_key["consistency"], &without_key["height"]), (&json!("current"), &height));
-    assert_eq!(net.json(&["kv", "get", "a"])["proof"]["kind"], "receipt");
+    for options in ["", "--receipt state.json", "--max-age 1ms --at-least 1"] {
+        let got = net.json(&words(&format!("kv get a {options}")));
+        assert_eq!((&got["proof"]["kind"], &got["height"]), (&json!("state"), &height), "{options}");
+    }
+    assert_eq!(net.json(&words("receipt verify state.json"))["value"], "1");
+    net.fail(&words("--timeout 300ms kv get a --at-least 99999"), 75);
+    net.fail(&words("kv get a --consistency local --receipt state.json"), 2);
+    assert_eq!(net.json(&words("kv get a --consistency ordered"))["proof"]["kind"], "receipt");
 }
 
 fn proofs_are_of_the_right_transaction(net: &Net<'_>) {
@@ -42,8 +50,45 @@ fn proofs_are_of_the_right_transaction(net: &Net<'_>) {
     assert_eq!(net.fail(&["receipt", "verify", "receipt.json"], 6)["code"], "Q0601");
 
     let expired = net.fail(&["tx", "submit", "--hex", &late(net), "--receipt", "expiry.json"], 5);
-    let proof = net.json(&["receipt", "verify", "expiry.json"]);
+    let proof = net.json(&words("receipt verify expiry.json --expect any"));
     assert_eq!((&proof["outcome"], &proof["txid"]), (&json!("expired"), &expired["txid"]));
+
+    let failed = net.fail(&words("kv cas price 1 --expect 99 --receipt failed.json"), 4);
+    for line in ["receipt verify failed.json", &format!("tx status {}", failed["txid"].as_str().unwrap())] {
+        assert_eq!(net.run(&words(line)).status.code(), Some(4), "{line}");
+        assert_eq!(net.json(&words(&format!("{line} --expect any")))["outcome"], "failed");
+    }
+}
+
+/// Runs under the locks `outer` and `inner`, and loses the first. It leaves the file `passed` only at its end.
+const LOSER: &str = r#"set -e
+seq 1500 > lines
+echo '{"operations": [{"get": {"key": "job"}}, {"put": {"key": "job", "value": "tx"}}]}' > tx.json
+"$0" kv put job first
+"$0" topic append job --lines lines
+"$0" tx submit --file tx.json --raw | grep -x first
+env -u QUORATE_FENCE "$0" tx submit --file tx.json --dry-run > signed
+"$0" lease end outer
+printf 'key,value\njob,import\n' > keys.csv
+for write in 'kv put job late' 'kv delete job' 'kv cas job late --expect tx' 'kv import keys.csv' \
+    'topic append job late' 'topic append job --lines lines' 'tx submit --file tx.json' \
+    "tx submit --hex $(cat signed)" 'contract call any request' 'lease end inner'; do
+  "$0" $write 2> refusal && exit 1
+  grep Q0419 refusal
+done
+env -u QUORATE_FENCE "$0" kv put unfenced 1
+touch passed
+"#;
+
+fn a_holder_without_its_lock_writes_nothing(net: &Net<'_>) {
+    let program = net.command(&[]).get_program().to_str().unwrap().to_owned();
+    let [outer, inner] = ["lock outer --ttl 1h --", "lock inner --ttl 1h -- sh -c"].map(words);
+    let output = net.run(&[&outer[..], &[&program], &inner, &[LOSER, &program]].concat());
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(124) && net.dir().join("passed").exists(), "{notes}");
+    assert_eq!(text(net, &words("kv get job")), "tx");
+    // Without a terminal, a history has no limit.
+    assert_eq!(net.json(&words("topic history job"))["writes"].as_array().unwrap().len(), 1500);
 }
 
 fn every_write_takes_a_fence(net: &Net<'_>) {

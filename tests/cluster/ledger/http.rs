@@ -53,7 +53,7 @@ fn a_signed_transaction_is_submitted_and_its_receipt_verifies() {
     let operations = r#"{"operations":[{"put":{"key":"sent by/curl","value":"1"}}]}"#;
     std::fs::write(net.dir().join("tx.json"), operations).unwrap();
     let dry = net.json(&["tx", "submit", "--dry-run", "--file", "tx.json"]);
-    let sent = ask(&address, "POST /v1/tx?wait_ms=30000", &dry.to_string());
+    let sent = ask(&address, "POST /v1/tx", &dry.to_string());
     assert_eq!(sent.status, 200, "{}", sent.body);
     let outcome = sent.json();
     assert_eq!((&outcome["outcome"], &outcome["txid"]), (&"committed".into(), &dry["txid"]));
@@ -64,8 +64,12 @@ fn a_signed_transaction_is_submitted_and_its_receipt_verifies() {
 
     let found = ask(&address, "GET /v1/kv/sent%20by%2Fcurl", "");
     assert_eq!(found.json()["value"], "1");
-    assert!(found.head.contains("quorate-consistency: local"), "{}", found.head);
-    let proof = ask(&address, &format!("GET /v1/proof/sent%20by%2Fcurl?at_least={}", outcome["height"]), "");
+    assert!(found.head.contains("quorate-consistency: current"), "{}", found.head);
+    let proof = ask(
+        &address,
+        &format!("GET /v1/proof/sent%20by%2Fcurl?read=local&at_least={}", outcome["height"]),
+        "",
+    );
     assert!(proof.head.contains("quorate-consistency: proven"), "{}", proof.head);
     std::fs::write(net.dir().join("state.json"), &proof.body).unwrap();
     assert_eq!(net.json(&["receipt", "verify", "state.json"])["value"], "1");
@@ -80,8 +84,8 @@ fn a_signed_transaction_is_submitted_and_its_receipt_verifies() {
     assert_eq!(ask(&address, "GET /v1/status", "").json()["quorum"], 3);
 
     lists_say_how_to_go_on(&net, &address);
-    let failed = failed_transaction(&net, &address);
-    every_route_answers_as_described(&address, &failed);
+    failed_transaction(&net, &address);
+    every_route_answers_as_described(&address, dry["txid"].as_str().unwrap());
 }
 
 /// Fetches every page of a list, starting at `first`, and returns the JSON bodies.
@@ -112,7 +116,8 @@ fn lists_say_how_to_go_on(net: &Net<'_>, address: &str) {
     assert_eq!(keys, [&"page/1".into(), &"page/2 ü&".into(), &serde_json::json!({ "hex": "706167652fff" })]);
     let binary = ask(address, "GET /v1/kv/706167652fff?encoding=hex", "").json();
     assert_eq!(binary["value"]["hex"], "fe");
-    let topics = pages(address, "/v1/topics?prefix=log&limit=1");
+    let topics = pages(address, "/v1/topics?prefix=log&limit=1&read=local");
+    assert!(topics[0]["next"].as_str().unwrap().ends_with("&read=local"), "{}", topics[0]);
     let lengths: Vec<_> = topics.iter().map(|page| &page["topics"][0]["length"]).collect();
     assert_eq!(lengths, [&3, &1]);
     let read = pages(address, "/v1/topics/log/a?limit=2");
@@ -124,23 +129,26 @@ fn lists_say_how_to_go_on(net: &Net<'_>, address: &str) {
 }
 
 /// Checks that the API says why a transaction failed, both in the transaction's outcome and in its
-/// block. Returns the id of the failed transaction.
-fn failed_transaction(net: &Net<'_>, address: &str) -> String {
+/// block.
+fn failed_transaction(net: &Net<'_>, address: &str) {
     let operations = r#"{"operations":[{"put-if-absent":{"key":"page/1","value":"9"}}]}"#;
     std::fs::write(net.dir().join("failing.json"), operations).unwrap();
     let dry = net.json(&["tx", "submit", "--dry-run", "--file", "failing.json"]);
-    let outcome = ask(address, "POST /v1/tx?wait_ms=30000", &dry.to_string()).json();
+    let outcome = ask(address, "POST /v1/tx?expect=any&wait_ms=30000", &dry.to_string()).json();
     assert_eq!((&outcome["outcome"], &outcome["code"]), (&"failed".into(), &"Q0413".into()));
     assert!(outcome["why"].as_str().unwrap().contains("exists"), "{outcome}");
     let block = ask(address, &format!("GET /v1/blocks/{}", outcome["height"]), "").json();
     assert_eq!(block["transactions"][0]["why"], outcome["why"]);
-    // With `expect=committed`, a failed transaction yields an HTTP error status, which `curl -f`
-    // can detect.
-    let expected = ask(address, "POST /v1/tx?wait_ms=30000&expect=committed", &dry.to_string());
-    assert_eq!((expected.status, &expected.json()["code"]), (409, &"Q0413".into()));
-    let unknown = ask(address, &format!("GET /v1/tx/{}?expect=committed&wait_ms=0", "7".repeat(64)), "");
+    // By default, no other outcome than a commit passes `curl -f`.
+    let look_up = format!("GET /v1/tx/{}", dry["txid"].as_str().unwrap());
+    for request in ["POST /v1/tx", "POST /v1/tx?expect=committed", &look_up] {
+        let answer = ask(address, request, &dry.to_string());
+        assert_eq!((answer.status, &answer.json()["code"]), (409, &"Q0413".into()), "{request}");
+    }
+    let unknown = ask(address, &format!("GET /v1/tx/{}?wait_ms=0", "7".repeat(64)), "");
     assert_eq!((unknown.status, &unknown.json()["code"]), (408, &"Q0504".into()));
-    dry["txid"].as_str().unwrap().to_owned()
+    let accepted = ask(address, &format!("GET /v1/tx/{}?expect=any", "7".repeat(64)), "");
+    assert!(accepted.status == 202 && accepted.head.contains("7?expect=any"), "{}", accepted.head);
 }
 
 /// Calls each route in `/v1/openapi.json`. Each response must have a documented status code and
@@ -194,8 +202,10 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
 /// lack block 1 and entry 0 of the topic `log`, but must still have entry 1 of that topic.
 pub(crate) fn old_blocks_are_missing(address: &str) {
     // If the state is one of the last blocks, the replica still fetches those that it should retain.
-    until("the replica expects no more old blocks", || ask(address, "GET /v1/topics/log", "").status != 503);
-    for path in ["/v1/topics/log", "/v1/blocks/1", "/v1/events?from=1"] {
+    until("the replica expects no more old blocks", || {
+        ask(address, "GET /v1/topics/log?read=local", "").status != 503
+    });
+    for path in ["/v1/topics/log?read=local", "/v1/blocks/1", "/v1/events?from=1"] {
         let answer = ask(address, &format!("GET {path}"), "");
         assert_eq!(
             (answer.status, &answer.json()["code"]),
@@ -204,10 +214,10 @@ pub(crate) fn old_blocks_are_missing(address: &str) {
             answer.body
         );
     }
-    let first = ask(address, "GET /v1/topics/log", "").json();
+    let first = ask(address, "GET /v1/topics/log?read=local", "").json();
     assert!(first["detail"].as_str().unwrap().contains("entries from 1 on"), "{first}");
     assert_eq!([&first["reason"], &first["figures"]["first_index"]], ["ENTRY_PRUNED", "1"]);
-    assert_eq!(ask(address, "GET /v1/topics/log?from=1", "").json()["entries"][0]["index"], 1);
+    assert_eq!(ask(address, "GET /v1/topics/log?read=local&from=1", "").json()["entries"][0]["index"], 1);
     // The replica can never serve events from the missing blocks, so a retry would be useless.
     // Status 204 tells a browser's EventSource not to reconnect.
     let headers = format!("Host: {address}\r\nAccept: text/event-stream\r\n");

@@ -12,11 +12,11 @@ fn get(net: &Net<'_>, path: &str) -> Answer {
     ask(&net.api(0), &format!("GET {path}"), "")
 }
 
-/// Signs `operations`, and posts them with `expect` but without `wait_ms`.
+/// Signs `operations`, and posts them without any parameter.
 fn post(net: &Net<'_>, operations: Value) -> Answer {
     std::fs::write(net.dir().join("tx.json"), json!({ "operations": operations }).to_string()).unwrap();
     let signed = net.json(&["tx", "submit", "--dry-run", "--file", "tx.json"]);
-    ask(&net.api(0), "POST /v1/tx?expect=committed", &signed.to_string())
+    ask(&net.api(0), "POST /v1/tx", &signed.to_string())
 }
 
 fn committed(net: &Net<'_>, operations: Value) -> Value {
@@ -91,8 +91,8 @@ fn outcomes_have_the_outputs_of_the_command_line(net: &Net<'_>) {
         let (txid, height) = (outcome["txid"].as_str().unwrap(), &outcome["height"]);
         let event = events(net, &format!("GET /v1/events?from={height}"), "").next().unwrap();
         for other in [
-            net.json(&["tx", "status", txid]),
-            get(net, &format!("/v1/tx/{txid}")).json(),
+            net.json(&["tx", "status", txid, "--expect", "any"]),
+            get(net, &format!("/v1/tx/{txid}?expect=any")).json(),
             get(net, &format!("/v1/blocks/{height}")).json()["transactions"][0].clone(),
             serde_json::from_str::<Value>(&event).unwrap()["transactions"][0].clone(),
         ] {

@@ -107,7 +107,7 @@ impl<'p> Ledger<'p> {
     }
 
     fn post(&self, signed: &SignedTransaction) -> Value {
-        ask(&self.net.api(0), "POST /v1/tx?wait_ms=60000", &posted(signed)).json()
+        ask(&self.net.api(0), "POST /v1/tx?expect=any&wait_ms=60000", &posted(signed)).json()
     }
 }
 

@@ -25,7 +25,8 @@ fn c3_an_expired_transaction_is_proven_never_to_commit() {
     let text = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert_eq!(refused.status.code(), Some(5), "{text}");
     assert!(text.contains("Q0405") && text.contains("never will be"), "{text}");
-    let verified = net.json(&["receipt", "verify", "expiry.json"]);
+    assert_eq!(net.run(&["receipt", "verify", "expiry.json"]).status.code(), Some(4));
+    let verified = net.json(&["receipt", "verify", "expiry.json", "--expect", "any"]);
     assert_eq!(verified["outcome"], "expired");
     check(&place, &verified);
     check(&place, &net.json(&["receipt", "show", "expiry.json"]));

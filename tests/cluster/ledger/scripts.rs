@@ -45,14 +45,16 @@ quorate tx submit --file - < order.json | grep -x 'get a = "x\\ny"'
 
 /// The file `big` has 200,000 random bytes, too many for an environment variable. With `--stdin`,
 /// `kv watch` passes the bytes to its command on standard input. Without `--stdin`, `kv watch` must
-/// do the same and say why.
+/// not run the command, and say why.
 const WATCH: &str = r#"
 quorate kv put large --file big
 quorate kv watch large --from 1 --once --stdin -- sh -c 'cat > got'
 cmp got big
-quorate kv watch large --from 1 --once -- sh -c 'cat > unasked' 2> note
-cmp unasked big
-grep 'QUORATE_WATCH_VALUE is not set for large' note
+quorate kv watch large --from 1 --once -- touch unasked 2> note && exit 1
+test ! -e unasked
+grep 'QUORATE_WATCH_VALUE cannot be set for large' note
+quorate -q kv watch large --from 1 --stdin -- sh -c 'exit 7' > /dev/null 2> note || test $? = 7
+grep 'this event would be lost' note
 "#;
 
 /// A command must fail if its output goes to a full disk. It must not fail if the reader of its

@@ -154,7 +154,11 @@ fn every_outcome_has_its_status_and_a_proof_that_verifies() {
         .call("sign", &json!({ "operations": [{ "op": "cas", "key": "a", "expect": "", "value": "2" }] }));
     let failed = caller.answers(409, "submit", &signed);
     assert_eq!([&failed["code"], &failed["outcome"]["outputs"][0]["value_hex"]], ["Q0412", "ff00"]);
-    let proven = caller.call("verify", &json!({ "proof": failed["outcome"]["receipt"] }));
+    assert_eq!(
+        caller.answers(409, "verify", &json!({ "proof": failed["outcome"]["receipt"] }))["code"],
+        "Q0412"
+    );
+    let proven = caller.call("verify", &json!({ "proof": failed["outcome"]["receipt"], "expect": "any" }));
     assert_eq!(
         [&proven["outcome"]["outcome"], &failed["may_still_commit"]],
         [&json!("failed"), &json!(false)]
@@ -174,7 +178,11 @@ fn every_outcome_has_its_status_and_a_proof_that_verifies() {
         caller.put("tick", "")["time_ms"].as_u64() > expiring["valid_until_ms"].as_u64()
     });
     let expired = caller.answers(409, "submit", &expiring);
-    let proven = caller.call("verify", &json!({ "proof": expired["outcome"]["receipt"] }));
+    assert_eq!(
+        caller.answers(409, "verify", &json!({ "proof": expired["outcome"]["receipt"] }))["code"],
+        "Q0405"
+    );
+    let proven = caller.call("verify", &json!({ "proof": expired["outcome"]["receipt"], "expect": "any" }));
     assert_eq!([&proven["kind"], &proven["operations"]], [&json!("expiry"), &late]);
 
     assert_eq!(caller.write(&json!({ "app": "count", "request": "a" }))["output"], "1");

@@ -80,7 +80,7 @@ fn reads_stay_level(place: &Place, megabytes: [usize; 2]) {
     net.succeed(&["node", "set-aside", "--dir", "node0"]);
     assert_eq!(net.json(&["backup", "restore", "copy", "--dir", "node0"])["height"], height);
     let _restored = start(&net, "node0", &[]);
-    assert!(get(&net.api(0), "/v1/kv/small").contains("newest"));
+    assert!(get(&net.api(0), "/v1/kv/small?read=local").contains("newest"));
 }
 
 #[test]
@@ -221,5 +221,5 @@ fn a_restore_builds_the_index_that_a_backup_lacks() {
     net.succeed(&["node", "set-aside", "--dir", "node0"]);
     net.succeed(&["backup", "restore", "copy", "--dir", "node0"]);
     let _restored = start(&net, "node0", &[]);
-    assert!(get(&net.api(0), "/v1/topics/log").contains("oldest"));
+    assert!(get(&net.api(0), "/v1/topics/log?read=local").contains("oldest"));
 }

@@ -108,14 +108,14 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     let height = new(&["topic", "append", "t", ALL[2]])["height"].as_u64();
     until("all have the new entry", || (0..4).all(|at| status(&net.api(at))["certified"].as_u64() >= height));
 
-    let page = body(&net.api(0), "/v1/topics/t");
+    let page = body(&net.api(0), "/v1/topics/t?read=local");
     assert_eq!(texts(&page), ALL);
     assert_eq!(
         (&page["entries"][1]["txid"], &page["entries"][1]["height"]),
         (&last["txid"], &last["height"])
     );
     until("the last member fetches the old entries", || file("new/node3/data").exists());
-    assert_eq!(body(&net.api(3), "/v1/topics/t")["entries"], page["entries"]);
+    assert_eq!(body(&net.api(3), "/v1/topics/t?read=local")["entries"], page["entries"]);
 
     // With one member away, nobody can say that all lack the blocks below the opening.
     drop(nodes.remove(2));
@@ -125,7 +125,7 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     new(&["backup", "restore", "copy", "--dir", "new/node2"]);
     nodes.push(start(&net, "new/node2", &[]));
     until("the restored node follows", || status(&net.api(2))["certified"].as_u64() >= height);
-    assert_eq!(texts(&body(&net.api(2), "/v1/topics/t")), ALL);
+    assert_eq!(texts(&body(&net.api(2), "/v1/topics/t?read=local")), ALL);
     for at in [0, 2, 3] {
         assert_eq!(status(&net.api(at))["alarms"], json!([]), "node{at}");
     }
@@ -158,8 +158,10 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
             .to_string()
             .contains("given them up")
     );
-    until("the loss is final", || get(&net.api(0), "/v1/topics/t").contains("it has the entries from 2 on"));
-    assert!(get(&net.api(3), "/v1/topics/t").contains("Q0503"));
+    until("the loss is final", || {
+        get(&net.api(0), "/v1/topics/t?read=local").contains("it has the entries from 2 on")
+    });
+    assert!(get(&net.api(3), "/v1/topics/t?read=local").contains("Q0503"));
     let (lacking, holding) = (net.api(3), net.api(1));
     for consistency in ["local", "proven"] {
         let read = ["-e", &lacking, "-e", &holding, "topic", "read", "t", "--consistency", consistency];
@@ -172,9 +174,9 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
         damaged[at] ^= 1;
     }
     std::fs::write(file("new/node3/data"), damaged).unwrap();
-    assert_eq!(texts(&body(&lacking, "/v1/topics/t")), ALL[..1]);
+    assert_eq!(texts(&body(&lacking, "/v1/topics/t?read=local")), ALL[..1]);
     assert_eq!(texts(&new(&["-e", &lacking, "topic", "read", "t", "--limit", "1"])), ALL[..1]);
-    assert!(get(&lacking, "/v1/topics/t?from=1").contains("reopened.redb is damaged"));
+    assert!(get(&lacking, "/v1/topics/t?read=local&from=1").contains("reopened.redb is damaged"));
     assert!(status(&lacking)["alarms"].to_string().contains("reopened.redb"));
     assert_eq!(texts(&new(&["-e", &lacking, "-e", &holding, "topic", "read", "t"])), ALL);
     assert!(refused(&["verify", "new/node3"]).contains("reopened.redb is damaged"));
@@ -183,11 +185,13 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     std::fs::copy(file("new/node3/data"), file("new/node2/data")).unwrap();
     std::fs::write(file("new/node2/data").with_extension("lost"), "").unwrap();
     until("a node gives up the damaged entry", || !file("new/node2/data").with_extension("lost").exists());
-    assert_eq!(texts(&body(&net.api(2), "/v1/topics/t")), ALL[..1]);
+    assert_eq!(texts(&body(&net.api(2), "/v1/topics/t?read=local")), ALL[..1]);
     std::fs::copy(file("copy"), file("new/node0/data")).unwrap();
-    until("the damaged copy is replaced", || texts(&body(&lacking, "/v1/topics/t")) == ALL);
+    until("the damaged copy is replaced", || texts(&body(&lacking, "/v1/topics/t?read=local")) == ALL);
     assert!(!status(&lacking)["alarms"].to_string().contains("reopened.redb"));
-    until("the node that gave an entry up has it again", || texts(&body(&net.api(2), "/v1/topics/t")) == ALL);
+    until("the node that gave an entry up has it again", || {
+        texts(&body(&net.api(2), "/v1/topics/t?read=local")) == ALL
+    });
 }
 
 #[test]

@@ -107,13 +107,15 @@ fn commands_work_for_a_narrow_reader_or_name_the_missing_right() {
     for line in ["block show 1", "block list", "block watch", "kv watch a/1", "history a/1"] {
         refused(&net, line, 8, &["Q0304", "role allow ROLE read --all-apps"]);
     }
-    for line in ["kv get b --consistency current", "kv get b --consistency local", "kv list", "topic read b"]
-    {
+    for line in ["kv get b", "kv get b --consistency local", "kv list", "topic read b"] {
         refused(&net, line, 8, &["this key may not read", "role allow ROLE read RANGE"]);
     }
-    // Without JSON, the command sends a transaction only if the current read is slow.
-    until("the read is refused for free", || net.run(&words("kv get b")).status.code() == Some(8));
-    refused(&net, "kv get b", 5, &["may not read the key \"b\"", "role allow ROLE read b --app kv"]);
+    refused(
+        &net,
+        "kv get b --consistency ordered",
+        5,
+        &["may not read the key \"b\"", "role allow ROLE read b --app kv"],
+    );
     refused(&net, "topic append a/log x", 5, &["role allow ROLE append a/log --app kv"]);
     refused(&net, "lock b -- true", 125, &["role allow ROLE lock b --app kv"]);
 
@@ -127,11 +129,16 @@ fn commands_work_for_a_narrow_reader_or_name_the_missing_right() {
 
     // The supervisor's own transaction must not depend on the client's budget.
     net.succeed(&words("role budget default 0"));
-    refused(&net, "kv put a/1 two", 75, &["exhausted its budget", "role budget ROLE SIZE"]);
-    refused(&net, "health --deep", 75, &["the health is unknown"]);
+    refused(&net, "kv put a/1 two", 5, &["may not write", "budget is zero", "role budget ROLE SIZE"]);
+    refused(&net, "lock a/1 -- true", 125, &["budget is zero"]);
+    refused(&net, "health --deep", 5, &["the health is unknown"]);
+    std::fs::write(net.dir().join("tx.json"), r#"{"operations":[{"delete":{"key":"a/1"}}]}"#).unwrap();
+    let signed = net.json(&words("tx submit --dry-run --file tx.json")).to_string();
+    let posted = crate::ledger::http::ask(&net.api(0), "POST /v1/tx", &signed);
+    assert!(posted.status == 422 && !posted.head.contains("retry-after"), "{}", posted.body);
     net.succeed(&words("testnet down"));
     net.up();
-    assert_eq!(net.json(&words("kv get a/1 --consistency current"))["value"], "one");
+    assert_eq!(net.json(&words("kv get a/1"))["value"], "one");
 }
 
 #[test]

@@ -61,13 +61,15 @@ impl Both<'_> {
         let mut printed = String::new();
         for format in ["plain", "json"] {
             let arguments = [&["-o", format], &words(line)[..]].concat();
+            // Until 0.6: the last release exits with 0 for any outcome, and lacks the option.
+            let has_outcome = line.starts_with("tx status") || line.starts_with("receipt verify");
+            let of_new = [&arguments[..], if has_outcome { &["--expect", "any"] } else { &[] }].concat();
             let print = |mut command: std::process::Command| {
                 let output = command.current_dir(self.net.dir()).output().unwrap();
                 assert!(output.status.code() != Some(2), "{line}: {output:?}");
                 (output.status.code(), steady(&known(line, &String::from_utf8_lossy(&output.stdout))))
             };
-            let both =
-                || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&arguments)];
+            let both = || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&of_new)];
             // Two calls may meet different blocks, or different certificates of one block. So any output of one
             // program may match any of the other.
             let (mut olds, mut news) = (Vec::new(), Vec::new());
@@ -112,13 +114,13 @@ fn commands_print_for_stored_ledgers_what_the_last_release_prints() {
         until("all vote", || both.net.status().0);
         both.run_all(ONLINE);
         for key in both.names("kv list --limit 4", "entries", "key") {
-            both.run_all(&format!("kv get {key} --consistency local; history {key}"));
+            both.run_all(&format!("kv get {key} --consistency local; history {key} --limit 20"));
             both.run_all(&format!(
                 "kv get {key} --consistency current --receipt proof.json; receipt verify proof.json"
             ));
         }
         for topic in both.names("topic list", "topics", "topic") {
-            both.run_all(&format!("topic read {topic} --limit 9; history --topic {topic}"));
+            both.run_all(&format!("topic read {topic} --limit 9; history --topic {topic} --limit 20"));
         }
         for contract in both.names("contract list", "contracts", "name") {
             both.run_all(&format!("contract show {contract}; app keys --app {contract}"));

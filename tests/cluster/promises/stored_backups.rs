@@ -13,7 +13,7 @@ fn restores(net: &Net<'_>, backup: &str, height: u64, entries: &[&str]) {
     assert_eq!((&verified["pruned"], &verified["certified"]), (&0.into(), &height.into()));
     let _node = start(net, "node0", &[]);
     until("the node serves every entry", || {
-        let page = get(&net.api(0), "/v1/topics/journal");
+        let page = get(&net.api(0), "/v1/topics/journal?read=local");
         entries.iter().all(|entry| page.contains(entry))
     });
 }

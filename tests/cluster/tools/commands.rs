@@ -92,7 +92,7 @@ fn every_command_runs_against_a_live_testnet() {
         "reader publish reader.pem",
         "reader show client",
         "kv put sealed 1 --for client",
-        "kv get sealed --open reader.pem --receipt read.json",
+        "kv get sealed --open reader.pem --consistency ordered --receipt read.json",
         "topic append sealed plain",
         "topic append sealed 1 --for client",
         "topic read sealed --consistency current --open reader.pem",

@@ -64,7 +64,7 @@ impl Reader<'_> {
     }
 }
 
-const CURRENT: &str = "/v1/kv/k?read=current";
+const CURRENT: &str = "/v1/kv/k";
 
 #[test]
 fn x7_a_gateway_that_is_behind_returns_no_stale_state() {
@@ -82,15 +82,17 @@ fn x7_a_gateway_that_is_behind_returns_no_stale_state() {
 
     net.succeed(&["testnet", "partition", "0,1,2|3"]);
     reader.write("cut off");
-    assert_eq!(reader.get("/v1/kv/k").json()["value"], "old", "a local read is stale");
+    assert_eq!(reader.get("/v1/kv/k?read=local").json()["value"], "old", "a local read is stale");
     let client = format!("clients/{}", "7".repeat(64));
     let lists = ["kv", "topics", "leases", "members", "clients", "operators"];
     for path in lists.into_iter().chain(["kv/k", "app/k", "proof/k", "topics/t", "leases/l", &client]) {
-        let refused = reader.get(&format!("/v1/{path}?read=current&wait_ms=100"));
+        let refused = reader.get(&format!("/v1/{path}?wait_ms=100"));
         assert_eq!((refused.status, &refused.json()["code"]), (503, &"Q0510".into()), "{path}");
+        assert!(refused.body.contains("read=local"), "{}", refused.body);
     }
+    assert!(reader.get("/v1/operators?read=local&limit=1").head.contains("quorate-consistency: local"));
     until("the gateway names the silent members", || {
-        reader.get(&format!("{CURRENT}&wait_ms=100")).body.contains("no answer from node0, node1, node2")
+        reader.get(&format!("{CURRENT}?wait_ms=100")).body.contains("no answer from node0, node1, node2")
     });
     let waiting = reader.begin(CURRENT);
     net.succeed(&["testnet", "heal"]);

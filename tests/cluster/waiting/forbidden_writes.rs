@@ -84,14 +84,14 @@ async fn no_route_stores_a_forbidden_write() {
     assert_eq!(uploaded.done().unwrap().refusal(), Some(Refusal::NotAnOperator));
 
     let signed = client.sign(&put("other/a", SECRET)).unwrap();
-    let answer = post(&net, 1, "", &signed);
+    let answer = post(&net, 1, "&expect=any", &signed);
     let outcome = answer.json();
     assert_eq!(
         (answer.status, &outcome["outcome"], &outcome["code"]),
         (200, &json!("failed"), &json!("Q0417"))
     );
     assert!(outcome["receipt"].is_null() && outcome["height"].is_null(), "{outcome}");
-    assert_eq!(post(&net, 2, "&expect=committed", &signed).status, 409);
+    assert_eq!(post(&net, 2, "", &signed).status, 409);
 
     let proxy = Proxy::start(&net, "--scope shop/*");
     // The longer value would go in pieces.
@@ -137,13 +137,13 @@ async fn a_gateway_that_is_behind_neither_refuses_nor_passes_on() {
         "--genesis genesis.toml -k keys/operator.pem -e {others} role allow shop write new/*"
     )));
     for signed in [&granted, &forbidden] {
-        let answer = post(&net, 3, "", signed);
+        let answer = post(&net, 3, "&expect=any", signed);
         assert_eq!((answer.status, &answer.json()["code"]), (503, &json!("Q0503")));
     }
     net.succeed(&words("testnet heal"));
     for (signed, outcome) in [(&granted, "committed"), (&forbidden, "failed")] {
         until("the gateway can tell", || {
-            let answer = post(&net, 3, "", signed);
+            let answer = post(&net, 3, "&expect=any", signed);
             assert!(answer.status == 503 || answer.json()["outcome"] == outcome, "{}", answer.body);
             answer.status != 503
         });

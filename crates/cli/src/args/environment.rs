@@ -14,10 +14,11 @@ const PREFIX: &str = "QUORATE_";
 /// The variable of `--endpoint`, and its second name, which counts if the first is not set.
 const ENDPOINTS: [&str; 2] = ["QUORATE_ENDPOINTS", "QUORATE_ENDPOINT"];
 /// Variables that `dev`, `lock`, `elect` and the watches set for the commands that they run.
-const GIVEN: [&str; 15] = [
+const GIVEN: [&str; 16] = [
     "QUORATE_PROXY",
     "QUORATE_LOCK_NAME",
     "QUORATE_LOCK_HOLDERS",
+    "QUORATE_LOCK_FENCES",
     "QUORATE_FENCE",
     "QUORATE_LEASE_TTL_MS",
     "QUORATE_WATCH_EVENT",

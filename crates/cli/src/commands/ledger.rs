@@ -66,11 +66,13 @@ pub(crate) enum Command {
     /// Run a command while holding an exclusive lock
     #[command(
         after_help = "Example:\n  quorate lock backup -- ./backup.sh\n\nExit codes: the exit code of the \
-                      command; 124 if quorate stopped the command because the lease was lost; 125 if the \
+                      command; 124 if the lease was lost, unless the command failed by itself; 125 if the \
                       command was never started; 4 if another process holds the lock (--no-wait); 126 if \
                       the command cannot be run; 127 if it does not exist.\n\nThe command gets the \
                       environment variables QUORATE_LOCK_NAME, QUORATE_FENCE (a number that grows with \
-                      every holder) and QUORATE_LEASE_TTL_MS."
+                      every holder) and QUORATE_LEASE_TTL_MS. Any quorate command that runs with them fences \
+                      its writes to this ledger's keys and topics. Before a transaction that cannot carry a \
+                      fence, such as the call of a contract, it checks that the lock is still held."
     )]
     Lock(Hold),
     /// Run a command on one of several machines; if that machine fails, another takes over

@@ -58,6 +58,7 @@ impl Council {
     async fn meet_under(context: &Context, rules: u32) -> Result<Self> {
         let context = as_operator(context);
         let client = context.client(None).await?;
+        crate::fences::check(&client).await?;
         let council = Self::of(&context, client.clone(), client.access().recent().await?).await?;
         need_rules(council.settings.rules, rules)?;
         check_operator(&council.operators, &context.own_key()?.public_key())?;

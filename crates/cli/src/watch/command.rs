@@ -3,8 +3,9 @@
 use super::event::Event;
 use crate::escape::shown;
 use crate::failure::{Failure, Result};
-use crate::guarded::{Rest, find_program, guarded, guarded_in_turn};
+use crate::guarded::{Rest, code, find_program, guarded, guarded_in_turn};
 use crate::output::Output;
+use quorate_types::ErrorCode;
 use std::convert::Infallible;
 use std::ffi::OsStr;
 use std::io::ErrorKind;
@@ -32,6 +33,8 @@ pub(super) struct Call<'a> {
     pub(super) command: &'a [String],
     /// Whether to pass the value on standard input.
     pub(super) stdin: bool,
+    /// Whether to pass the name only in hex.
+    pub(super) hex_key: bool,
     pub(super) event: &'a Event,
     pub(super) height: u64,
     pub(super) id: &'a str,
@@ -45,21 +48,19 @@ pub(super) fn check(program: &str) -> Result {
 }
 
 impl Call<'_> {
-    /// Runs the command once, and notes a failure. With a `turn`, repeats it until it succeeds, and each run
+    /// Runs the command once, and fails if it does. With a `turn`, repeats it until it succeeds, and each run
     /// waits for any other that has the lock of that file.
-    ///
-    /// Any writer chooses keys and values, so none of them keeps the command from running. What does not fit
-    /// into its variable takes another way.
-    pub(super) async fn run(mut self, turn: Option<&Path>) -> Result {
+    pub(super) async fn run(self, turn: Option<&Path>) -> Result {
         let (command, mut pause) = (self.command, PAUSES.0);
         if turn.is_none() {
             check(&command[0])?;
         }
-        if let Some(why) = misfit(KEY, &self.event.key) {
-            self.warn(KEY, &format!("the name {why}; it is in {KEY}_HEX"));
+        if let Some(why) = misfit(KEY, &self.event.key).filter(|_| !self.hex_key) {
+            let fix = format!("add --hex-key, and let the command read {KEY}_HEX");
+            return Err(self.not_run(KEY, &format!("the name {why}"), &fix, turn));
         }
         if let Some(why) = misfit(VALUE, &self.event.value).filter(|_| !self.stdin) {
-            self.use_stdin(why);
+            return Err(self.needs_stdin(why, turn));
         }
         loop {
             let guard = match turn {
@@ -70,8 +71,12 @@ impl Call<'_> {
             match ended {
                 Ok(status) if status.success() => return Ok(()),
                 Ok(status) if turn.is_none() => {
-                    self.output.note(self.ended(status));
-                    return Ok(());
+                    return Err(Failure::new(ErrorCode::Io)
+                        .what(self.ended(status))
+                        .why("if the watch went on, this event would be lost")
+                        .fix(self.resume())
+                        .fix("to repeat a command until it succeeds, add --cursor FILE; to ignore its failures, let it exit with 0")
+                        .exiting(code(status)));
                 }
                 Ok(status) => {
                     let length = humantime::format_duration(pause);
@@ -80,27 +85,27 @@ impl Call<'_> {
                     pause = (pause * 2).min(PAUSES.1);
                 }
                 Err(error) if error.kind() == ErrorKind::ArgumentListTooLong && !self.stdin => {
-                    self.use_stdin(TOO_LARGE);
+                    return Err(self.needs_stdin(TOO_LARGE, turn));
                 }
                 Err(error) => return Err(Failure::io(Path::new(&command[0]), &error)),
             }
         }
     }
 
-    fn use_stdin(&mut self, why: &str) {
-        self.stdin = true;
-        self.warn(
-            VALUE,
-            &format!("the value {why}; it is on standard input, as every value is with --stdin"),
-        );
+    fn needs_stdin(&self, why: &str, turn: Option<&Path>) -> Failure {
+        let fix = "add --stdin, which passes every value on standard input";
+        self.not_run(VALUE, &format!("the value {why}"), fix, turn)
     }
 
-    /// A command may take an unset variable for an empty one, so `--quiet` does not hide this.
-    fn warn(&self, variable: &str, why: &str) {
-        let (subject, height) = (self.subject(), self.height);
-        self.output
-            .loud()
-            .note(format!("warning: {variable} is not set for {subject} in block {height}: {why}"));
+    /// A shell would take an unset variable for an empty one, so the command must not run without it.
+    fn not_run(&self, variable: &str, why: &str, fix: &str, turn: Option<&Path>) -> Failure {
+        let what = format!("{variable} cannot be set for {}, so the command was not run", self.subject());
+        let failure = Failure::input(what, why).fix(fix);
+        if turn.is_some() { failure } else { failure.fix(self.resume()) }
+    }
+
+    fn resume(&self) -> String {
+        format!("to continue with this event's block: --from-block {}", self.height)
     }
 
     fn subject(&self) -> String {
@@ -124,9 +129,9 @@ impl Call<'_> {
             .env("QUORATE_WATCH_HEIGHT", self.height.to_string())
             .env("QUORATE_WATCH_REV", revision.as_deref().unwrap_or_default())
             .env("QUORATE_WATCH_INDEX", index.map(|index| index.to_string()).unwrap_or_default());
-        match misfit(KEY, key) {
-            Some(_) => guard.env_remove(KEY),
-            None => guard.env(KEY, OsStr::from_bytes(key)),
+        match self.hex_key {
+            true => guard.env_remove(KEY),
+            false => guard.env(KEY, OsStr::from_bytes(key)),
         };
         if self.stdin {
             with_input(guard.env_remove(VALUE), value).await

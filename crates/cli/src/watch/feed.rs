@@ -148,8 +148,8 @@ impl<'a> Feed<'a> {
             Some(line) => output.event(&event.document, || line),
             None => output.bytes_of(&event.document, &event.value),
         }
-        let Watch { command, stdin, .. } = self.watch;
-        let call = Call { output, command, stdin: *stdin, event, height, id: &id };
+        let Watch { command, stdin, hex_key, .. } = self.watch;
+        let call = Call { output, command, stdin: *stdin, hex_key: *hex_key, event, height, id: &id };
         match (&self.cursor, command.is_empty()) {
             (None, true) => {}
             (None, false) => call.run(None).await?,

@@ -134,7 +134,7 @@ def test_an_expired_transaction_gets_a_proof_of_expiry(net: Net, tmp_path: Path)
         assert isinstance(outcome, Expired) and outcome.txid == signed.transaction.id
         text = outcome.expiry.to_json()
         (tmp_path / "expiry.json").write_text(text, encoding="utf-8")
-        net.run("receipt", "verify", str(tmp_path / "expiry.json"))
+        net.run("receipt", "verify", str(tmp_path / "expiry.json"), "--expect", "any")
         assert Expiry.from_json(text).verify(client.trust).txid == outcome.txid
         assert client.get_proven("late").value is None
 

@@ -135,7 +135,7 @@ impl Client {
 
     /// How many bytes of operations fit into one transaction.
     pub(crate) fn payload_room(&self) -> usize {
-        self.room_after(operation::APP, Operations::default().to_payload())
+        self.room_after(operation::APP, Operations(self.guards.to_vec()).to_payload())
     }
 
     /// How many more bytes fit into a transaction for `app` that has `payload`.
@@ -159,7 +159,7 @@ impl Client {
         let key = self.key.as_ref().ok_or(ClientError::NoKey)?;
         check_application(app)?;
         let most = self.trust().genesis().parameters.max_transaction_bytes;
-        let draft = self.transaction(app, payload, key.public_key());
+        let draft = self.transaction(app, self.with_guards(app, payload)?, key.public_key());
         if !draft.within_limits(most) {
             let size = draft.signed_len() + Signature::LEN;
             return Err(ClientError::TooLarge { what: TRANSACTION, size, most: most as usize });

@@ -40,6 +40,8 @@ pub enum Denial {
     },
     /// The sender has exhausted its budget. The sum drains by one budget per day.
     OverBudget,
+    /// The sender's budget is zero, so no wait helps.
+    NoBudget,
     /// Either the sender has exhausted its budget, or the first operation has exceeded a limit. The
     /// ledger records both alike, and a `get` or `expire` of a large value can exceed a limit.
     /// [`crate::Access::client_rights`] shows the budget.
@@ -56,6 +58,7 @@ impl Denial {
             Self::OverBudget => {
                 "wait, or ask an operator for a larger budget; to see its use: quorate client show"
             }
+            Self::NoBudget => "ask an operator for a budget: quorate role budget ROLE SIZE",
             Self::OverBudgetOrLimit => {
                 "to see the budget's use: quorate client show; the limits are in docs/reference/limits.md"
             }
@@ -134,6 +137,7 @@ impl fmt::Display for Denial {
                 write!(f, "the sender's roles lack the right to call the application {app:?}")
             }
             Self::OverBudget => f.write_str("the sender has exhausted its budget"),
+            Self::NoBudget => f.write_str("the sender may not write, because its budget is zero"),
             Self::OverBudgetOrLimit => {
                 f.write_str("either the sender has exhausted its budget, or operation 0 exceeds a limit")
             }
@@ -158,6 +162,7 @@ impl Outcome {
             Self::Failed(proven) => proven.denial(),
             // The client reports no other `Busy` as a refusal.
             Self::Refused { code: ErrorCode::Busy, .. } => Some(Denial::OverBudget),
+            Self::Refused { code: ErrorCode::LimitExceeded, .. } => Some(Denial::NoBudget),
             _ => None,
         }
     }

@@ -114,7 +114,8 @@ pub enum Outcome {
     /// `f + 1` gateways refuse, at least one of them is correct. If `gateways` lists at most `f`
     /// gateways, they may all be faulty.
     ///
-    /// The code [`ErrorCode::Busy`] means that the sender has exhausted its budget. If gateways are
+    /// The code [`ErrorCode::Busy`] means that the sender has exhausted its budget, and
+    /// [`ErrorCode::LimitExceeded`] that its budget is zero. If gateways are
     /// busy for another reason, the client keeps trying. A missing right gives this outcome only if the client
     /// could not use up the transaction's number, for example because it has another key.
     Refused {

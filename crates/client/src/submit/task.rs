@@ -28,6 +28,9 @@ const MAX_FIRST_DELAY: Duration = Duration::from_secs(1);
 const MAX_SLOW_DELAY: Duration = Duration::from_secs(4);
 const MIN_FIRST_DELAY: Duration = Duration::from_millis(200);
 const FIRST_DELAY_LATENCIES: u32 = 8;
+/// A client's first transaction waits only [`MIN_FIRST_DELAY`] if its payload is at most this large. A command
+/// sends no other, so it would never learn that its gateway is slow, as one with a slow disk is.
+const CHEAP_COPY_BYTES: usize = 4096;
 /// One in this many transactions is a sample: the client sends it to a non-preferred gateway first.
 /// Comparing latencies then shows whether the preferred gateway delays transactions. Samples also
 /// help to detect a faulty primary. When the preferred gateway is the primary, each sample goes to
@@ -177,9 +180,14 @@ impl SubmitTask {
     fn on_command(&mut self, command: Command) {
         match command {
             Command::Submit { id, transaction, reply } => {
+                let is_cheap =
+                    self.submitted == 0 && transaction.transaction.payload.len() <= CHEAP_COPY_BYTES;
                 let mut attempts = Attempts::new(transaction, self.first_delay());
                 let first = self.first_gateway();
                 attempts.send_to_another(&mut self.routes, first);
+                if is_cheap {
+                    attempts.next = attempts.next.min(attempts.started + MIN_FIRST_DELAY);
+                }
                 // A standby watches nobody, and may be away for long. So in a pair, no transaction
                 // waits for the gateway that it samples.
                 if first != self.preferred && self.trust.root().members().is_pair() {
@@ -300,7 +308,11 @@ impl SubmitTask {
         let pause = Duration::from_millis(u64::from(refused.retry_after_ms.max(20))).min(MAX_REFUSAL_PAUSE);
         // A16: a budget drains over a day, so waiting for it would only end in a timeout.
         let over_budget = code == ErrorCode::Busy && refused.over_budget;
-        let what = if over_budget { Denial::OverBudget.to_string() } else { code.text().what.to_owned() };
+        let (code, what) = match (over_budget, refused.retry_after_ms) {
+            (true, 0) => (ErrorCode::LimitExceeded, Denial::NoBudget.to_string()),
+            (true, _) => (code, Denial::OverBudget.to_string()),
+            (false, _) => (code, code.text().what.to_owned()),
+        };
         let pruned = first.attempts.refused.values().filter(|said| **said == ErrorCode::Pruned).count();
         let is_outvoted = code == ErrorCode::NotReady
             && first.attempts.started.elapsed() >= OUTVOTED_RETRY_LIMIT

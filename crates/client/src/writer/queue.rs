@@ -71,6 +71,8 @@ struct Flight {
 pub(super) struct Queue {
     /// How many bytes of operations fit into a transaction.
     room: usize,
+    /// How many operations fit into one, beside the guards of a fenced client.
+    most_operations: usize,
     /// The most writes for the next transaction. A failed write halves it and a commit doubles it,
     /// so that many failures do not resend the same neighbours again and again.
     most_writes: usize,
@@ -93,10 +95,16 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn new(room: usize, finished: watch::Sender<u64>, account: Arc<Account>) -> Self {
+    pub(super) fn new(
+        room: usize,
+        most_operations: usize,
+        finished: watch::Sender<u64>,
+        account: Arc<Account>,
+    ) -> Self {
         Self {
             room,
-            most_writes: limits::MAX_OPERATIONS,
+            most_operations,
+            most_writes: most_operations,
             next_number: 0,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
@@ -159,7 +167,7 @@ impl Queue {
         let run = self.waiting.iter().take(self.most_writes).take_while(|Entry { encoded, .. }| {
             operations += encoded.operations;
             bytes += encoded.bytes().len();
-            operations <= limits::MAX_OPERATIONS
+            operations <= self.most_operations
                 && bytes <= self.room
                 && !self.flights.values().any(|flight| flight.targets.contains(&encoded.target))
         });
@@ -209,7 +217,7 @@ impl Queue {
 
     fn on_commit(&mut self, entries: Vec<Entry>, proven: ProvenOutcome) {
         self.account.commit(entries.len());
-        self.most_writes = (2 * self.most_writes).min(limits::MAX_OPERATIONS);
+        self.most_writes = (2 * self.most_writes).min(self.most_operations);
         let (outputs, proven, mut position) = (proven.outputs(), Arc::new(proven), 0);
         for Entry { write, encoded, .. } in entries {
             let output = outputs.get(position as usize).cloned();

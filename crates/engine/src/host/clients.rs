@@ -10,6 +10,7 @@ use quorate_ledger::{Account, Admission, AdmissionControl, ExecutedBlock};
 use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Verdict};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
+use quorate_types::roles::Budget;
 use quorate_types::{
     BlockCertificate, ErrorCode, Now, PublicKey, ReplicaId, Seq, TransactionId, TransactionNonce,
     TransactionResult,
@@ -31,7 +32,9 @@ fn refusal_of(code: ErrorCode) -> Refusal {
     Refusal::new(code, if code == ErrorCode::Busy { NEXT_SESSION_MS } else { 0 })
 }
 
-fn over_budget(retry_after_ms: u32) -> Refusal {
+/// A16: a budget of zero never drains, so its refusal names no time to try again.
+fn over_budget(budget: Budget, wait_ms: u32) -> Refusal {
+    let retry_after_ms = if budget == Budget(0) { 0 } else { wait_ms.min(NEXT_BUDGET_MS) };
     Refusal { over_budget: true, ..Refusal::new(ErrorCode::Busy, retry_after_ms) }
 }
 
@@ -90,10 +93,9 @@ impl<S: Signer> Host<S> {
         }
         // As at execution, the budget comes first.
         let allowance = self.admission.allowance(&asked.sender, Account::of(asked), now.wall);
-        Some(Answer::Refused(if allowance.is_some_and(|allowance| allowance.is_exhausted()) {
-            over_budget(NEXT_BUDGET_MS)
-        } else {
-            Refusal { result: Some(result), ..Refusal::new(reason.into(), 0) }
+        Some(Answer::Refused(match allowance.filter(|allowance| allowance.is_exhausted()) {
+            Some(allowance) => over_budget(allowance.budget, NEXT_BUDGET_MS),
+            None => Refusal { result: Some(result), ..Refusal::new(reason.into(), 0) },
         }))
     }
 
@@ -137,8 +139,7 @@ impl<S: Signer> Host<S> {
             counted.insert(id, ((allowance.client, account), signed.size()));
             return None;
         };
-        let retry_after_ms = u32::try_from(wait_ms).unwrap_or(u32::MAX).min(NEXT_BUDGET_MS);
-        Some(Answer::Refused(over_budget(retry_after_ms)))
+        Some(Answer::Refused(over_budget(allowance.budget, u32::try_from(wait_ms).unwrap_or(u32::MAX))))
     }
 
     fn awaits_certificate(&self, nonce: &TransactionNonce) -> bool {

@@ -30,7 +30,9 @@ impl Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let (status, lead) = match error {
-            Error::Refused(Code::Denied) | Error::ReadOnly => (StatusCode::FORBIDDEN, "Permission denied: "),
+            Error::Refused(Code::Denied) | Error::ReadOnly | Error::NoBudget => {
+                (StatusCode::FORBIDDEN, "Permission denied: ")
+            }
             Error::TooLarge | Error::NeedsUpgrade => (StatusCode::PAYLOAD_TOO_LARGE, ""),
             Error::Busy | Error::OverBudget => (StatusCode::TOO_MANY_REQUESTS, ""),
             Error::NoQuorum => (StatusCode::INTERNAL_SERVER_ERROR, "No cluster leader: "),

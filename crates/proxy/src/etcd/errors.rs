@@ -44,7 +44,7 @@ pub(crate) fn status(error: Error) -> Status {
         Error::NoQuorum => Status::unavailable("etcdserver: no leader"),
         Error::Stopped => Status::unavailable("etcdserver: server stopped"),
         Error::Busy => Status::resource_exhausted("etcdserver: too many requests"),
-        Error::ReadOnly => Status::permission_denied(format!("quorate: {error}")),
+        Error::ReadOnly | Error::NoBudget => Status::permission_denied(format!("quorate: {error}")),
         Error::OverBudget => Status::resource_exhausted(format!("quorate: {error}")),
         Error::Throttled | Error::Unsigned => Status::unavailable(format!("quorate: {error}")),
     }

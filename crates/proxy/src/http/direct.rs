@@ -76,7 +76,10 @@ impl Work for Direct {
         let ticket = pulse.signed(Instant::now());
         match self.reader.submit_within(signed, PROBE_TIMEOUT).await {
             Ok(Outcome::Committed(_) | Outcome::Failed(_)) => pulse.committed(ticket),
-            Ok(Outcome::Refused { code: ErrorCode::Unregistered | ErrorCode::Busy, .. }) => {
+            Ok(Outcome::Refused {
+                code: ErrorCode::Unregistered | ErrorCode::Busy | ErrorCode::LimitExceeded,
+                ..
+            }) => {
                 standing.doubt();
                 pulse.excused(ticket);
             }

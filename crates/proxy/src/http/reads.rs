@@ -5,6 +5,7 @@ use super::body::{Json, Text};
 use super::bytes::{join, needed, split};
 use super::problem::Problem;
 use axum::extract::State;
+use axum::http::StatusCode;
 use quorate_api::json::revision;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_list_request::AppScan;
@@ -76,7 +77,7 @@ pub(super) async fn get(State(service): State<Service>, body: Text) -> Result<Js
                 _ => client.read_current(&keys).await?,
             }
         }
-        read => read?,
+        read => read.map_err(|error| unread(&service, error.into()))?,
     };
     let stored = read.kv(0).filter(|_| app.is_none());
     let revision = stored.as_ref().map(|stored| revision(stored.height, stored.index));
@@ -279,5 +280,14 @@ pub(super) async fn query(State(service): State<Service>, body: Text) -> Result<
 async fn in_turn<T>(service: &Service, read: impl Future<Output = Result<T, Error>>) -> Result<T, Problem> {
     let turn = tokio::time::timeout(TURN_LIMIT, service.0.agreeing.acquire()).await;
     let _turn = turn.map_err(|_| Problem::busy("too many lists and queries are under way"))?;
-    Ok(read.await?)
+    read.await.map_err(|error| unread(service, error))
+}
+
+/// The problem for a read that has failed. Members of another ledger look like members that do not answer.
+fn unread(service: &Service, error: Error) -> Problem {
+    match service.0.judge.other_ledger() {
+        Some(why) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::WrongLedger, why)
+            .fix("after a reopening, restart the proxy with the new genesis"),
+        None => error.into(),
+    }
 }

@@ -34,6 +34,18 @@ pub(super) struct VerifyRequest {
     /// For a disclosure: the ids of ledgers from which this one was reopened, and on which the value may be sealed.
     #[serde(default)]
     sealed_on: Vec<String>,
+    /// With `committed`, the default, the proof of a failed or expired transaction gets 409. With `any`, 200.
+    #[serde(default)]
+    #[schema(value_type = Option<String>)]
+    expect: Expected,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Expected {
+    #[default]
+    Committed,
+    Any,
 }
 
 #[derive(Deserialize)]
@@ -41,7 +53,7 @@ struct Kind {
     schema: Option<String>,
 }
 
-/// What a valid proof shows. Check that it is what you expect: a failed transaction has a receipt too.
+/// What a valid proof shows. Check that it is about the transaction or key that you expect.
 #[derive(Default, Serialize, ToSchema)]
 pub(super) struct Proven {
     /// `receipt` or `expiry` for a transaction, `state` for a key or a lease, `rights` for a public key, or
@@ -114,6 +126,7 @@ pub(super) struct Proven {
 /// Checks a proof file against the genesis, without asking any node
 #[utoipa::path(post, path = "/verify", request_body = VerifyRequest, responses(
     (status = 200, description = "What the file proves", body = Proven),
+    (status = 409, description = "The file is valid, but its transaction has failed or expired. `outcome` says which"),
     (status = 422, description = "The file is no proof, or does not verify"),
 ))]
 pub(super) async fn verify(
@@ -125,10 +138,10 @@ pub(super) async fn verify(
         let _turn = turn;
         let wrong = |problem: Problem| problem.fix(WHAT_TO_SEND);
         if body.parse::<Kind>().map_err(wrong)?.schema.is_some() {
-            return proven(&trust, &body.text, &[]);
+            return proven(&trust, &body.text, &[], Expected::Committed);
         }
-        let VerifyRequest { proof, sealed_on } = body.parse().map_err(wrong)?;
-        proven(&trust, &proof, &ledger_ids(&sealed_on)?)
+        let VerifyRequest { proof, sealed_on, expect } = body.parse().map_err(wrong)?;
+        proven(&trust, &proof, &ledger_ids(&sealed_on)?, expect)
     });
     checked.await.map_err(|_| Problem::busy("it is stopping"))?.map(Json)
 }
@@ -151,14 +164,33 @@ fn refused(error: ProofFileError) -> Problem {
     }
 }
 
-fn proven(trust: &TrustRoot, text: &str, sealed_on: &[LedgerId]) -> Result<Proven, Problem> {
+fn without_effect(code: ErrorCode, outcome: Outcome) -> Problem {
+    let mut problem = Problem::new(StatusCode::CONFLICT, code, code.text().what)
+        .titled("the proof is valid, but its transaction had no effect")
+        .fix("to check the proof of any outcome, send the file in `proof`, with \"expect\": \"any\"");
+    problem.0.outcome = Some(outcome);
+    problem
+}
+
+fn proven(
+    trust: &TrustRoot,
+    text: &str,
+    sealed_on: &[LedgerId],
+    expect: Expected,
+) -> Result<Proven, Problem> {
     let VerifiedProof { facts, header, .. } =
         ProofFile::from_json(text).and_then(|file| file.verify(trust, sealed_on)).map_err(refused)?;
     Ok(match facts {
         Facts::Receipt(receipt, verified) => {
             let done = ProvenOutcome::new(receipt, verified);
+            if let Some((reason, _)) = done.failure().filter(|_| expect == Expected::Committed) {
+                return Err(without_effect(reason.into(), Outcome::executed(&done)));
+            }
             let proven = Proven { outcome: Some(Outcome::executed(&done)), ..Proven::at("receipt", &header) };
             proven.with_content(done.receipt.transaction.transaction)
+        }
+        Facts::Expiry(expiry, _) if expect == Expected::Committed => {
+            return Err(without_effect(ErrorCode::Expired, Outcome::expired(&expiry)));
         }
         Facts::Expiry(expiry, _) => {
             let proven = Proven { outcome: Some(Outcome::expired(&expiry)), ..Proven::at("expiry", &header) };

@@ -71,7 +71,9 @@ impl Status {
 impl From<Error> for Status {
     fn from(error: Error) -> Self {
         let (code, reason) = match error {
-            Error::Refused(Code::Denied) | Error::ReadOnly => (StatusCode::FORBIDDEN, "Forbidden"),
+            Error::Refused(Code::Denied) | Error::ReadOnly | Error::NoBudget => {
+                (StatusCode::FORBIDDEN, "Forbidden")
+            }
             Error::TooLarge | Error::NeedsUpgrade => (StatusCode::PAYLOAD_TOO_LARGE, "RequestEntityTooLarge"),
             Error::Busy | Error::OverBudget => (StatusCode::TOO_MANY_REQUESTS, "TooManyRequests"),
             Error::Timeout => (StatusCode::GATEWAY_TIMEOUT, "Timeout"),

@@ -57,7 +57,7 @@ pub(super) async fn deliver<L: Ledger>(
                     break;
                 }
                 Fate::Refused(error) => {
-                    if error == Error::Throttled {
+                    if matches!(error, Error::Throttled | Error::NoBudget) {
                         judge.standing.doubt();
                         judge.pulse.excused(ticket);
                     }

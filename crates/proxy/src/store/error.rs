@@ -43,6 +43,9 @@ pub enum Error {
          one; the write may still take effect, so read before repeating it"
     )]
     Throttled,
+    /// Gateways say that the budget of the proxy's key is zero, so the ledger runs none of its writes.
+    #[error("the proxy's key may not write, because its budget is zero; ask an operator for a budget")]
+    NoBudget,
     /// The store has stopped. A write may have taken effect.
     #[error("the proxy is stopping; its log says why")]
     Stopped,

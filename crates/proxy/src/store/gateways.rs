@@ -127,6 +127,7 @@ impl Ledger for Client {
             Ok(Outcome::Unknown { .. }) => Fate::Unknown,
             // A gateway's refusal is no proof, so the callers learn that the outcome is unknown.
             Ok(Outcome::Refused { code: ErrorCode::Busy, .. }) => Fate::Refused(Error::Throttled),
+            Ok(Outcome::Refused { code: ErrorCode::LimitExceeded, .. }) => Fate::Refused(Error::NoBudget),
             Ok(outcome) => {
                 tracing::warn!("a bundle {outcome}");
                 Fate::Refused(Error::Timeout)
@@ -145,7 +146,10 @@ impl Ledger for Client {
                 outcome,
                 Outcome::Unknown { .. }
                     | Outcome::Expired(_)
-                    | Outcome::Refused { code: ErrorCode::Busy | ErrorCode::Expired, .. }
+                    | Outcome::Refused {
+                        code: ErrorCode::Busy | ErrorCode::LimitExceeded | ErrorCode::Expired,
+                        ..
+                    }
             );
             if !may_pass_later {
                 return;

@@ -147,7 +147,9 @@ fn retry(shared: &Shared, id: LeaseId, error: Error) {
             tracing::error!("{}", missing_right(id, &shared.scope));
             shared.timers.retry(id, DENIED_PAUSE, true);
         }
-        Error::OverBudget | Error::Throttled => shared.timers.retry(id, DENIED_PAUSE, false),
+        Error::OverBudget | Error::Throttled | Error::NoBudget => {
+            shared.timers.retry(id, DENIED_PAUSE, false)
+        }
         _ => shared.timers.retry(id, RETRY_PAUSE, false),
     }
 }

@@ -200,7 +200,8 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
 /// route, and a body.
 fn http_calls(known: &Known) -> Vec<(&'static str, String, String, Expect)> {
     let get = |route, rest: &str, expect| (route, rest.to_owned(), String::new(), expect);
-    let post = |signed, expect| ("POST /v1/tx", "?wait_ms=60000".to_owned(), posted(signed), expect);
+    let post =
+        |signed, expect| ("POST /v1/tx", "?expect=any&wait_ms=60000".to_owned(), posted(signed), expect);
     let owner = hex::encode(known.foreign.transaction.sender.0);
     let mut calls = vec![
         get("GET /v1/proof/{key}", "acme/k?of=lease&app=kv", Shows(OWN)),

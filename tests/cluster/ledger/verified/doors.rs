@@ -14,9 +14,9 @@ fn read(net: &Net<'_>, name: &str) -> String {
 /// `valid`, or the code of the error.
 fn verdict_of_command(net: &Net<'_>, proof: &str) -> Value {
     std::fs::write(net.dir().join("asked.json"), proof).unwrap();
-    match net.run(&words("receipt verify asked.json")).status.code().unwrap() {
+    match net.run(&words("receipt verify asked.json --expect any")).status.code().unwrap() {
         0 => json!("valid"),
-        exit => net.fail(&words("receipt verify asked.json"), exit)["code"].clone(),
+        exit => net.fail(&words("receipt verify asked.json --expect any"), exit)["code"].clone(),
     }
 }
 
@@ -55,7 +55,7 @@ fn both_doors_give_one_verdict_on_each_kind_of_proof() {
     );
 
     for (proof, kind) in proofs.iter().zip(["receipt", "state", "rights", "expiry", "disclosure"]) {
-        assert_eq!(caller.call("verify", &json!({ "proof": proof }))["kind"], kind);
+        assert_eq!(caller.call("verify", &json!({ "proof": proof, "expect": "any" }))["kind"], kind);
         assert_eq!(verdict_of_command(&net, proof), "valid");
         let fields = ["schema", "transaction", "signature", "state_root", "key", "salt"];
         let cut = proof[..proof.len() / 2].to_owned();
@@ -67,7 +67,7 @@ fn both_doors_give_one_verdict_on_each_kind_of_proof() {
     let shown = caller.post("verify", &proofs[4]).json();
     assert_eq!(json!([shown["key"], shown["value"], shown["read"]]), json!(["deal", "secret", false]));
     assert_eq!((&shown["author"], &shown["sent_by_author"]), (&shown["sender"], &json!(true)));
-    let got = net.json(&words("kv get deal --receipt read.json"));
+    let got = net.json(&words("kv get deal --consistency ordered --receipt read.json"));
     let disclosed = net.text("receipt disclose read.json --open reader.pem");
     let shown = caller.call("verify", &json!({ "proof": disclosed }));
     assert_eq!((&shown["revision"], &shown["sent_by_author"]), (&got["revision"], &json!(false)));

@@ -2,7 +2,7 @@
 
 mod document;
 
-use crate::archive::{Predecessor, or_way};
+use crate::archive::{Predecessor, is_archive, or_way};
 use crate::checks::has_keys;
 use crate::commands::ledger::tx::is_pruned;
 use crate::context::Context;
@@ -44,9 +44,13 @@ pub(crate) struct History {
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
 pub(crate) struct Range {
-    /// Largest number of writes to show
-    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) limit: u32,
+    /// Largest number of writes to show; by default 20 on a terminal, and otherwise all
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) limit: Option<u32>,
+    /// With `current`, the list begins with the newest write, and a quorum must answer. With `proven`, one
+    /// replica suffices, but the list may lack the newest writes
+    #[arg(long, value_parser = ["current", "proven"], default_value = "current")]
+    pub(crate) consistency: String,
     /// Show only writes before this revision (such as 17.3) or block height. For a topic, give an
     /// entry index instead
     #[arg(long, value_name = "WRITE")]
@@ -83,6 +87,7 @@ const NOTE_AFTER: Duration = Duration::from_secs(5);
 /// If the search would go on for more blocks than this below the write that has created the key, the command
 /// says how to end it there.
 const MANY_BLOCKS: u64 = 100;
+const TERMINAL_LIMIT: u32 = 20;
 const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
 /// The widths of the columns on a terminal. They are fixed, because each write is printed as soon as it
 /// is found.
@@ -117,7 +122,7 @@ impl Source {
         }
     }
 
-    /// Returns a note for the user if the listing lacks older writes because no reachable gateway
+    /// Returns the reason if the listing lacks older writes because no reachable gateway
     /// still has their blocks. Returns `None` if the listing is complete.
     fn gap(&self, down_to: Option<u64>) -> Option<String> {
         let first = self.complete_from();
@@ -147,10 +152,16 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     let mut patience = asked.topic.is_none().then_some(NOTE_AFTER);
     let is_export = matches!(context.output.format, Format::Csv | Format::Records);
     let mut export = is_export.then(|| List::new(context.output, Value::Null, "writes", &COLUMNS));
-    for _ in 0..asked.range.limit {
+    let limit = asked.range.limit.or(std::io::stdout().is_terminal().then_some(TERMINAL_LIMIT));
+    let (limit, mut count) = (limit.map_or(u64::MAX, u64::from), 0);
+    while count < limit {
         let next = with_note(context, &mut patience, &subject, source.next()).await;
         let next = next.map_err(|error| stopped(error, last.as_ref(), &subject));
-        let Some(write) = or_way(&client, next).await? else {
+        let next = or_way(&client, next).await?;
+        if count == 0 && asked.range.consistency == "current" {
+            need_newest(&client, &source).await?;
+        }
+        let Some(write) = next else {
             is_over = true;
             break;
         };
@@ -170,9 +181,9 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
             }
             context.output.event(&Value::Null, || line(row(&write), is_aligned));
         }
-        documents.push(document);
-        let goes_far = documents.len() < asked.range.limit as usize
-            && write.height.saturating_sub(asked.down_to.unwrap_or(1)) > MANY_BLOCKS;
+        documents.extend(context.output.is_json().then_some(document));
+        count += 1;
+        let goes_far = count < limit && write.height.saturating_sub(asked.down_to.unwrap_or(1)) > MANY_BLOCKS;
         if write.created && goes_far && !has_named_creation {
             has_named_creation = true;
             context.output.note(format!(
@@ -190,7 +201,7 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     let opening = predecessor.map(Predecessor::opening).filter(|opening| {
         matches!(source, Source::Key(_)) && source.complete_from().saturating_sub(1) <= *opening
     });
-    if documents.is_empty() {
+    if count == 0 && (gap.is_none() || predecessor.is_some()) {
         let range = if opening.is_some() { "after its opening, " } else { "" };
         let subject = quoted(&subject);
         context
@@ -199,18 +210,30 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     }
     let next = last.as_ref().filter(|_| !is_over).map(place);
     if let Some(next) = &next {
-        context.output.note(format!("to see earlier writes, if there are any, add: --before {next}"));
+        // Nobody has asked for the limit of a terminal, so --quiet does not hide it.
+        let output = if asked.range.limit.is_some() { context.output } else { context.output.loud() };
+        output.note(format!("to see earlier writes, if there are any, add: --before {next}"));
     }
-    if let Some(gap) = gap {
-        context.output.note(opening.map_or(gap, |opening| {
+    // The blocks of a reopened ledger are all there if they begin at its opening.
+    let is_whole = opening.is_some() || matches!(source, Source::Topic(_));
+    let mut lack = None;
+    if let (Some(gap), Some(old)) = (&gap, predecessor.filter(|_| is_whole)) {
+        context.output.loud().note(opening.map_or(gap.clone(), |opening| {
             format!("the list is complete from the opening on, which is block {opening}: older writes are in another ledger")
         }));
-        predecessor.into_iter().for_each(|predecessor| context.output.note(predecessor.way()));
-    }
-    if let Some(height) = source.stale_at() {
-        context.output.note(format!(
-            "warning: no quorum of gateways has answered, so the list may lack writes after block {height}"
-        ));
+        context.output.note(old.way());
+    } else if let Some(gap) = gap {
+        let failure = Failure::new(ErrorCode::Pruned)
+            .what("the history may lack older writes")
+            .why(gap)
+            .fix("ask a replica that keeps all blocks: --endpoint URL");
+        lack = Some(match source {
+            Source::Key(_) => {
+                failure.fix(format!("or ask only for these: --down-to {}", source.complete_from()))
+            }
+            Source::Topic(_) if count > 0 => failure.fix(format!("or ask only for these: --limit {count}")),
+            Source::Topic(_) => failure,
+        });
     }
     if let Some(list) = export {
         list.end(&Value::Null);
@@ -225,7 +248,20 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
         });
         context.output.data(&document, String::new);
     }
-    Ok(())
+    lack.map_or(Ok(()), Err)
+}
+
+/// Fails if `source` may begin before the newest write. An archive has no quorum, but no later writes either.
+async fn need_newest(client: &Client, source: &Source) -> Result {
+    let Some(height) = source.stale_at() else { return Ok(()) };
+    if is_archive(client).await {
+        return Ok(());
+    }
+    Err(Failure::new(ErrorCode::TooOld)
+        .what(format!("the history could lack writes after block {height}"))
+        .why("no quorum of members has answered")
+        .fix("see which replicas answer: quorate status; name more gateways with --endpoint")
+        .fix("or accept a list that may be out of date: --consistency proven"))
 }
 
 /// Awaits `next`, and takes the time from `patience`. When that runs out, tells the user of quicker ways.

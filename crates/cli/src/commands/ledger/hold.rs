@@ -25,7 +25,7 @@ use quorate_client::{Client, ErrorCode};
 use quorate_system::wall_ms;
 use quorate_types::lease::margin;
 use quorate_types::time::millis;
-use quorate_types::{StateKey, limits};
+use quorate_types::{LedgerId, StateKey, limits};
 use restarts::Restarts;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -89,7 +89,7 @@ pub(crate) enum Lease {
     },
 }
 
-/// Exit code: the lease was lost, so this process stopped the command. The program `timeout` uses
+/// Exit code: the lease was lost before the command ended. The program `timeout` uses
 /// the same code when its time limit expires.
 const LEASE_LOST_EXIT: u8 = 124;
 /// Exit code: `quorate lock` failed before it started the command. The program `timeout` uses the
@@ -123,6 +123,8 @@ struct End {
     /// The command's own exit code; `None` if this process stopped the command because the lease
     /// was lost.
     code: Option<u8>,
+    /// How long the lease could still be relied on when the command ended.
+    left: Duration,
     /// Whether a signal has asked this process to exit.
     signalled: bool,
 }
@@ -154,21 +156,32 @@ async fn terms(context: &Context, hold: &Hold, restart: bool) -> Result<u8> {
                 // A signal tells this process to exit. Its request for the lease may still be in
                 // flight, and the ledger may grant it. Release the lease, so that other processes
                 // need not wait until it expires.
-                give_back(&candidate).await;
+                let _ = give_back(&candidate, GIVE_BACK_LIMIT).await;
                 return Ok(128 + number);
             }
             never = reap_orphans(None) => match never {},
         };
         let began = Instant::now();
         let end = match held {
-            Ok(held) => run_command(context, hold, grace, &candidate, held, &mut signals).await,
+            Ok(held) => {
+                run_command(context, (hold, client.trust().ledger()), grace, &candidate, held, &mut signals)
+                    .await
+            }
             Err(failure) if failure.code == ErrorCode::LeaseHeld => return Err(failure),
             Err(failure) => Err(failure),
         };
-        let refusal = give_back(&candidate).await;
-        let end = end?;
+        // Only the release shows whether an operator has ended the lease since its last renewal.
+        let succeeded = end.as_ref().ok().filter(|end| end.code == Some(0) && !end.signalled);
+        let limit = succeeded.map_or(Duration::ZERO, |end| end.left.min(context.global.timeout));
+        let was_held = give_back(&candidate, limit.max(GIVE_BACK_LIMIT)).await;
+        let mut end = end?;
+        if end.code == Some(0) && !was_held.clone().unwrap_or(!end.left.is_zero()) {
+            end.code = None;
+            let what = "had ended when the command exited, so another holder may have run beside it";
+            note_on(context.output.loud(), format!("lost     {} {what}", hold.name));
+        }
         if end.code.is_none()
-            && let Some(why) = tls_problem(&client).or(refusal)
+            && let Some(why) = tls_problem(&client).or(was_held.err().flatten())
         {
             note_on(context.output.loud(), format!("lost     {}: {why}", hold.name));
         }
@@ -303,11 +316,12 @@ fn candidate(client: &Client, hold: &Hold, about: &str) -> Result<Candidate> {
 }
 
 /// Releases the lease, so that other processes can take the lock at once. If the release fails,
-/// other processes must wait until the lease ends. Returns the reason if the ledger refuses this
-/// client for good, for example because its key was revoked.
-async fn give_back(candidate: &Candidate) -> Option<String> {
-    let error = tokio::time::timeout(GIVE_BACK_LIMIT, candidate.give_back()).await.ok()?.err()?;
-    (!LeaseError::is_temporary_code(error.code())).then(|| failure(error).sentence())
+/// other processes must wait until the lease ends. Returns whether the lease was still held. The error has a
+/// reason if the ledger refuses this client for good, for example because its key was revoked.
+async fn give_back(candidate: &Candidate, limit: Duration) -> Result<bool, Option<String>> {
+    let released = tokio::time::timeout(limit, candidate.release()).await.map_err(|_| None)?;
+    released
+        .map_err(|error| (!LeaseError::is_temporary_code(error.code())).then(|| failure(error).sentence()))
 }
 
 /// Waits until this process holds a lease with enough time left to start the command.
@@ -407,7 +421,7 @@ async fn end_signal(signals: &mut mpsc::Receiver<Signal>) -> u8 {
 /// gets SIGTERM early enough to exit before the lease expires.
 async fn run_command(
     context: &Context,
-    hold: &Hold,
+    (hold, ledger): (&Hold, LedgerId),
     grace: Duration,
     candidate: &Candidate,
     held: HeldLease,
@@ -415,7 +429,7 @@ async fn run_command(
 ) -> Result<End> {
     let io = |what: &str, error: std::io::Error| Failure::new(ErrorCode::Io).what(format!("{what}: {error}"));
     let mut process =
-        Process::start(hold, &held).map_err(|error| io("the command cannot be started", error))?;
+        Process::start(hold, ledger, &held).map_err(|error| io("the command cannot be started", error))?;
     note(context, format!("held     {} (fence {})", hold.name, held.fence()));
     let mut lease = candidate.keep(held);
     // This process forwards SIGHUP to the command, which may either exit or just reload its
@@ -459,7 +473,8 @@ async fn run_command(
     };
     let status = status.map_err(|error| io("the command cannot be waited for", error))?;
     let signalled = signalled || hung_up.is_some_and(|at| at.elapsed() <= grace);
-    Ok(End { code: matches!(stop, Stop::NotAsked).then(|| code(status)), signalled })
+    let left = lease.until().map_or(Duration::ZERO, |end| Instant::from(end) - Instant::now());
+    Ok(End { code: matches!(stop, Stop::NotAsked).then(|| code(status)), left, signalled })
 }
 
 /// Runs `quorate lease show`, which prints who holds the lock `name`.

@@ -59,8 +59,7 @@ pub(crate) enum Kv {
     /// Read a key
     ///
     /// By default, the answer is proven, and includes everything that was committed before. It needs
-    /// no key. If there is a key, the read is a transaction in three cases: with JSON output, with
-    /// --receipt, and if too few gateways answer. Otherwise it is `current`, and writes nothing.
+    /// no key, and writes nothing.
     ///
     /// If stdout is a file or a pipe, the command writes exactly the bytes of the value, without
     /// adding a newline. On a terminal, a newline follows the value, and a value that is not text
@@ -126,9 +125,8 @@ pub(crate) enum Kv {
                             kv watch config --from-block 42\n\nTo pass every change on, despite failures and \
                             restarts:\n  quorate kv watch --prefix order/ --cursor orders.cursor --stdin -- \
                             ./notify.sh\n\nQUORATE_WATCH_EVENT is put, delete or expire. A value that contains a \
-                            zero byte or has about 128 KiB or more does not fit into QUORATE_WATCH_VALUE. That \
-                            variable is then unset, and the value is on the command's standard input. With \
-                            --stdin, every value is there.")]
+                            zero byte or has about 128 KiB or more does not fit into QUORATE_WATCH_VALUE, and \
+                            ends the watch. With --stdin, the command gets any value.")]
     Watch {
         /// Key
         #[arg(required_unless_present = "prefix", conflicts_with = "prefix")]

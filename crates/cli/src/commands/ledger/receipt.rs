@@ -12,6 +12,7 @@ use crate::failure::{Failure, Result};
 use crate::governance::{Rights, rights_text};
 use crate::key_names::KeyNames;
 use crate::names::{word, words};
+use crate::outcome::Expect;
 use crate::output::time;
 use crate::safe_files;
 use crate::schema::{Hash, Schema, Written};
@@ -30,7 +31,7 @@ use quorate_proof::{
 };
 use quorate_types::state::split_namespace;
 use quorate_types::text_file::TextFileError;
-use quorate_types::{LedgerId, RegistryMode, StateKey, operation};
+use quorate_types::{LedgerId, RegistryMode, StateKey, TransactionResult, operation};
 use serde_json::Value;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -38,6 +39,8 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
     /// Check a receipt, a disclosure or another proof against the genesis, offline
+    ///
+    /// If the proof is valid, but its transaction has failed or expired, the exit code is 4.
     Verify {
         /// The receipt; - for stdin
         file: PathBuf,
@@ -51,6 +54,8 @@ pub(crate) enum Command {
         notarised: Option<PathBuf>,
         #[command(flatten)]
         sealed_on: SealedOn,
+        #[command(flatten)]
+        expect: Expect,
         #[command(flatten)]
         whole: Whole,
     },
@@ -118,8 +123,8 @@ impl Whole {
 
 pub(crate) fn run(context: &Context, command: &Command) -> Result {
     match command {
-        Command::Verify { file, notarised, sealed_on, whole } => {
-            verify(context, file, notarised.as_deref(), &sealed_on.sealed_on, whole)
+        Command::Verify { file, notarised, sealed_on, expect, whole } => {
+            verify(context, file, notarised.as_deref(), &sealed_on.sealed_on, expect, whole)
         }
         Command::Disclose { file, operation, whole_transaction, open, whole } => {
             disclosure::disclose(context, file, open, (*operation, *whole_transaction), whole)
@@ -127,6 +132,9 @@ pub(crate) fn run(context: &Context, command: &Command) -> Result {
         Command::Show { file } => show(context, file),
     }
 }
+
+/// Exit code: the proof is valid, and shows that its transaction has failed or expired.
+const NO_EFFECT_EXIT: u8 = 4;
 
 /// The largest size of a proof file in bytes. The limit is high because a proof grows by up to 70
 /// KiB with each epoch of the ledger.
@@ -200,6 +208,7 @@ fn verify(
     path: &Path,
     notarised: Option<&Path>,
     sealed_on: &[LedgerId],
+    expect: &Expect,
     whole: &Whole,
 ) -> Result {
     if path == Path::new("-") && notarised == Some(path) {
@@ -214,6 +223,13 @@ fn verify(
     let VerifiedProof { facts, signed_by, needed, .. } =
         proof.verify(&trust, sealed_on).map_err(|error| refused(path, ledger, &trust, &error))?;
     let signed = Signed { names: signed_by, needed, trust: &trust };
+    let without_effect = match &facts {
+        Facts::Receipt(_, VerifiedReceipt { id, result: TransactionResult::Failed { reason, .. }, .. }) => {
+            Some((ErrorCode::from(*reason), *id))
+        }
+        Facts::Expiry(_, verified) => Some((ErrorCode::Expired, verified.id)),
+        _ => None,
+    };
     match (facts, claim) {
         (Facts::Receipt(receipt, verified), claim) => {
             let held =
@@ -254,7 +270,13 @@ fn verify(
         }
         _ => return Err(unknown_kind(path)),
     }
-    Ok(())
+    let Some((code, id)) = without_effect.filter(|_| !expect.is_any()) else { return Ok(()) };
+    Err(Failure::new(code)
+        .what("the proof is valid, but its transaction had no effect")
+        .why(code.text().what)
+        .txid(id)
+        .fix("to accept the proof of any outcome, add: --expect any")
+        .exiting(NO_EFFECT_EXIT))
 }
 
 fn print_receipt(context: &Context, signed: &Signed<'_>, done: &ProvenOutcome, held: Option<Found>) {

@@ -13,8 +13,8 @@ use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::outcome::{
-    Committed, Write, committed, line, look_up, save_proof, settled, submit_signed, to_hex, txid, void_text,
-    with_progress, with_sender,
+    Committed, Expect, Write, committed, line, look_up, save_proof, settled, submit_signed, to_hex, txid,
+    void_text, with_progress, with_sender,
 };
 use crate::output::time;
 use crate::schema::{Hash, Schema, Time, Written};
@@ -61,6 +61,8 @@ pub(crate) enum Tx {
         write: Write,
     },
     /// Look up the outcome of a transaction
+    ///
+    /// If the transaction has failed, the exit code is that of the command that sent it.
     Status {
         /// Transaction id (64 hex digits)
         txid: String,
@@ -71,6 +73,8 @@ pub(crate) enum Tx {
         /// Write the receipt to this file
         #[arg(long, value_name = "FILE")]
         receipt: Option<PathBuf>,
+        #[command(flatten)]
+        expect: Expect,
     },
     /// Show a transaction, its result and its place in the ledger
     Show {
@@ -106,7 +110,9 @@ pub(crate) async fn run(context: &Context, command: Tx) -> Result {
             };
             submit(context, content, raw, dry_run, &write).await
         }
-        Tx::Status { txid: id, wait, receipt } => status(context, &id, wait, receipt.as_deref()).await,
+        Tx::Status { txid: id, wait, receipt, expect } => {
+            status(context, &id, wait, receipt.as_deref(), &expect).await
+        }
         Tx::Show { txid: id } => show(context, &id).await,
         Tx::Cancel { target } => cancel(context, &target).await,
         Tx::Bench(options) => bench::run(context, &options).await,
@@ -122,6 +128,14 @@ enum Content {
 
 async fn submit(context: &Context, content: Content, raw: bool, dry_run: bool, write: &Write) -> Result {
     let client = context.client(Some(write.valid_for)).await?;
+    let can_carry_guards = match &content {
+        Content::Signed(_) => false,
+        Content::Payload(_) => client.trust().genesis().app == quorate_types::operation::APP,
+        Content::Operations(_) => true,
+    };
+    if !can_carry_guards && !dry_run {
+        crate::fences::check(&client).await?;
+    }
     let signed = match content {
         Content::Signed(signed) => *signed,
         Content::Payload(payload) => {
@@ -225,7 +239,7 @@ pub(super) fn dry(context: &Context, client: &Client, signed: &SignedTransaction
     Ok(())
 }
 
-async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>) -> Result {
+async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>, expect: &Expect) -> Result {
     let id = txid(id)?;
     let client = context.client(None).await?;
     let timeout = if wait { context.global.timeout } else { Duration::ZERO };
@@ -253,8 +267,7 @@ async fn status(context: &Context, id: &str, wait: bool, receipt: Option<&Path>)
         });
     }
     match outcome {
-        // The transaction failed, but looking it up worked, so the command succeeds.
-        Outcome::Failed(_) => Ok(()),
+        Outcome::Failed(_) if expect.is_any() => Ok(()),
         outcome => {
             let is_unknown = matches!(outcome, Outcome::Unknown { .. });
             let found = match committed(outcome) {

@@ -203,7 +203,10 @@ fn not_committed(outcome: Outcome, no_quorum: Option<&str>) -> Failure {
         (ErrorCode::Unregistered, _) => {
             failure.what("the health is unknown: the ledger accepts no transaction from this key")
         }
-        (_, None) if is_denied => failure.what("the health is unknown: this key has exhausted its budget"),
+        (_, None) if is_denied => {
+            let what = format!("the health is unknown: {}", failure.headline());
+            failure.what(what)
+        }
         (_, None) if is_busy => failure
             .what("the health is unknown: the gateways turn this key's transactions away for now")
             .only_fix("try again later, or with a key that sends fewer transactions"),

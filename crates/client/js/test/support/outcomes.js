@@ -7,7 +7,7 @@ import { until } from "./testnet.js";
 async function assertAccepted(net, proof, kind) {
   const name = `${kind}.json`;
   await writeFile(net.path(name), proof.toFile());
-  await net.run("receipt", "verify", name);
+  await net.run("receipt", "verify", name, "--expect", "any");
   assert.equal((await verifyProof(proof.toFile(), net.genesis)).kind, kind);
 }
 

@@ -168,6 +168,16 @@ async fn during_an_outage_the_client_pauses_between_attempts() {
     assert_eq!(attempts.next, task.routes[0].avoid_until);
 }
 
+#[tokio::test]
+async fn a_small_first_transaction_does_not_wait_long_for_a_slow_gateway() {
+    let (routes, _waiting) = routes(4);
+    let mut task = task(routes);
+    let (id, transaction) = (TransactionId([1; 32]), attempts().transaction);
+    task.on_command(Command::Submit { id, transaction, reply: oneshot::channel().0 });
+    let attempts = &task.submissions[&id][0].attempts;
+    assert_eq!(attempts.next, attempts.started + MIN_FIRST_DELAY);
+}
+
 /// The standby may be away for days, and no write may wait for it.
 #[tokio::test]
 async fn p3_a_sample_in_a_pair_also_goes_to_the_preferred_gateway() {

@@ -82,7 +82,10 @@ impl Model {
         let random = fastrand::Rng::with_seed(seed);
         let state = State { random, room, faults, time: 1_000_000, ..State::default() };
         let model = Self { state: Arc::new(Mutex::new(state)), is_held: watch::Sender::new(false) };
-        (model.clone(), Writer::start(model, room + ENVELOPE_BYTES, room))
+        (
+            model.clone(),
+            Writer::start(model, room + ENVELOPE_BYTES, (room, quorate_types::limits::MAX_OPERATIONS)),
+        )
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {

@@ -127,15 +127,15 @@ async fn error(Path(code): Path<String>, _: Query<NoParameters>) -> Result<Json<
     params(Wait),
     request_body = Submitted,
     responses(
-        (status = 200, body = Outcome, description = "the outcome, with its outputs and its receipt; a failure for a missing right has no receipt"),
-        (status = 202, body = Outcome, description = "no outcome within `wait_ms`, which is 0 by default without `expect`: send the same bytes again, or ask at `location`"),
+        (status = 200, body = Outcome, description = "the transaction has committed: its outputs and its receipt. With `expect=any`, also a failure"),
+        (status = 202, body = Outcome, description = "with `expect=any`, no outcome within `wait_ms`: send the same bytes again, or ask at `location`"),
         (status = 400, body = Problem, content_type = problem::TYPE, description = "the bytes are not a transaction"),
-        (status = 409, body = Problem, content_type = problem::TYPE, description = "the transaction failed, and the request has `expect=committed`"),
+        (status = 409, body = Problem, content_type = problem::TYPE, description = "the transaction failed; `outcome` has the receipt, unless the sender lacks a right"),
         (status = 413, body = Problem, content_type = problem::TYPE, description = "the request is larger than any transaction"),
         (status = 415, body = Problem, content_type = problem::TYPE),
         (status = 422, body = Problem, content_type = problem::TYPE, description = "the ledger refuses the transaction"),
         (status = 503, body = Problem, content_type = problem::TYPE, description = "this replica is busy or not ready, or the sender has exhausted its budget"),
-        (status = 408, body = Problem, content_type = problem::TYPE, description = "no outcome within `wait_ms`, which is 10,000 by default with `expect=committed`: the transaction may still commit")
+        (status = 408, body = Problem, content_type = problem::TYPE, description = "no outcome within `wait_ms`: the transaction may still commit")
     )
 )]
 async fn submit(
@@ -163,12 +163,12 @@ async fn submit(
     params(("txid" = String, Path, pattern = "^[0-9a-fA-F]{64}$"), Wait),
     responses(
         (status = 200, body = Outcome),
-        (status = 202, body = Outcome, description = "no certified block has the transaction yet"),
+        (status = 202, body = Outcome, description = "with `expect=any`, no certified block has the transaction yet"),
         (status = 400, body = Problem, content_type = problem::TYPE),
-        (status = 409, body = Problem, content_type = problem::TYPE, description = "the transaction failed, and the request has `expect=committed`"),
+        (status = 409, body = Problem, content_type = problem::TYPE, description = "the transaction failed; `outcome` has the receipt, unless the sender lacks a right"),
         (status = 422, body = Problem, content_type = problem::TYPE, description = "this replica has removed the block"),
         (status = 503, body = Problem, content_type = problem::TYPE),
-        (status = 408, body = Problem, content_type = problem::TYPE, description = "no certified block has the transaction yet, and the request has `expect=committed`")
+        (status = 408, body = Problem, content_type = problem::TYPE, description = "no certified block has the transaction yet")
     )
 )]
 async fn outcome(
@@ -189,13 +189,11 @@ async fn response(
     sent: Option<Transaction>,
     wait: Wait,
 ) -> Result<Response, Problem> {
-    let (expect, from_epoch) = (wait.expect, wait.from_epoch);
     let is_large = answer.encoded_len() > LARGE_OUTCOME_BYTES;
     let encode = move |service: &Service| {
-        let outcome = Outcome::of(answer, sent.as_ref(), &service.shared.trust, from_epoch)?;
-        let query = if from_epoch > 0 { format!("?from_epoch={from_epoch}") } else { String::new() };
-        let place = [(header::LOCATION, format!("/v1/tx/{}{query}", outcome.txid))];
-        Ok(if expect == Some(Expected::Committed) && outcome.code.is_some() {
+        let outcome = Outcome::of(answer, sent.as_ref(), &service.shared.trust, wait.from_epoch)?;
+        let place = [(header::LOCATION, wait.location(&outcome.txid))];
+        Ok(if wait.expect == Expected::Committed && outcome.code.is_some() {
             (place, Problem::not_committed(outcome)).into_response()
         } else if outcome.is_known() {
             Json(outcome).into_response()

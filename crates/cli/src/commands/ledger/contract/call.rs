@@ -72,6 +72,7 @@ pub(super) async fn call(context: &Context, request: Request, dry_run: bool, wri
     if dry_run {
         return dry(context, &client, &client.sign_payload(name, payload)?);
     }
+    crate::fences::check(&client).await?;
     let start = Instant::now();
     let outcome = with_progress(context, client.contract(name).call(payload)).await?;
     let took = start.elapsed();

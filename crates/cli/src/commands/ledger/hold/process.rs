@@ -3,11 +3,12 @@
 
 use super::Hold;
 use crate::failure::{Failure, Result};
+use crate::fences;
 use crate::guarded::{Rest, changes_user, end_rest, guarded, kill_below, reap_orphans};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use quorate_client::lease::HeldLease;
-use quorate_types::Lease;
+use quorate_types::{Lease, LedgerId};
 use std::io::IsTerminal;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -31,15 +32,16 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn start(hold: &Hold, held: &HeldLease) -> std::io::Result<Self> {
+    pub(super) fn start(hold: &Hold, ledger: LedgerId, held: &HeldLease) -> std::io::Result<Self> {
         // On Linux, this process then finds the command's descendants if someone kills the guard.
         quorate_system::adopt_orphans()?;
         let others = quorate_system::tree::children(Pid::this()).unwrap_or_default();
         let own_group = !std::io::stdin().is_terminal();
         let mut command = guarded(&hold.command, Rest::Ends);
         command
-            .env("QUORATE_LOCK_NAME", &hold.name)
-            .env("QUORATE_FENCE", held.fence().to_string())
+            .env(fences::NAME, &hold.name)
+            .env(fences::TOKEN, held.fence().to_string())
+            .env(fences::ALL, fences::with(ledger, hold.name.as_bytes(), held.fence()))
             .env("QUORATE_LEASE_TTL_MS", hold.ttl.as_millis().to_string())
             .env(HOLDERS, with_holder(&holders(), held.lease()));
         if own_group {

@@ -17,7 +17,7 @@ use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::{Name, Written, is_sealed};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
-    Client, ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations, ProvenRead,
+    Client, ClientError, ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations, ProvenRead,
 };
 use quorate_system::wall_ms;
 use quorate_types::StateKey;
@@ -25,10 +25,6 @@ use quorate_types::operation::StoredValue;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
-
-/// How long a read without `--consistency` waits for a quorum of gateways, if it can send a transaction
-/// instead.
-const CURRENT_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Get {
@@ -38,7 +34,7 @@ pub(crate) struct Get {
     ///
     /// `ordered`: the read is a transaction, ordered with all writes and proven by a receipt.
     ///
-    /// `current`: the answer includes everything that was committed before the read began. It
+    /// `current`, the default: the answer includes everything that was committed before the read began. It
     /// is proven and needs no transaction, but a quorum of replicas must answer.
     ///
     /// `proven`: the answer is the value at a block that a quorum signed. There may be newer
@@ -47,11 +43,11 @@ pub(crate) struct Get {
     /// `local`: the answer comes from a single replica and has no proof.
     #[arg(long, value_parser = ["ordered", "current", "proven", "local"])]
     consistency: Option<String>,
-    /// Maximum age of the state for a `proven` read. If every replica's state is older, the
+    /// Maximum age of the state, which only a `proven` read can exceed. If every replica's state is older, the
     /// command falls back to a `current` read
     #[arg(long, value_name = "TIME", value_parser = duration)]
     max_age: Option<Duration>,
-    /// Minimum block height for a `proven` read
+    /// Minimum block height of the state
     #[arg(long, value_name = "HEIGHT", default_value_t = 0)]
     at_least: u64,
     #[command(flatten)]
@@ -72,8 +68,8 @@ struct Found {
 impl Get {
     pub(crate) fn key_use(&self) -> KeyUse {
         match self.consistency.as_deref() {
-            None | Some("ordered") => KeyUse::Signs,
-            Some(_) => KeyUse::Reads,
+            Some("ordered") => KeyUse::Signs,
+            _ => KeyUse::Reads,
         }
     }
 }
@@ -81,11 +77,11 @@ impl Get {
 pub(super) async fn run(context: &Context, asked: &Get) -> Result {
     let Get { name, consistency, max_age, at_least, write: how, open } = asked;
     let (name, consistency) = (name.as_bytes(), consistency.as_deref());
-    if consistency != Some("proven") && (max_age.is_some() || *at_least > 0) {
-        context.output.note("warning: --max-age and --at-least have no effect without --consistency proven");
-    }
-    if consistency == Some("local") && how.receipt.is_some() {
-        context.output.note("warning: a local read has no proof, so --receipt writes none");
+    if consistency == Some("local") && (max_age.is_some() || *at_least > 0 || how.receipt.is_some()) {
+        return Err(Failure::new(ErrorCode::Usage)
+            .what("--max-age, --at-least and --receipt need a proof")
+            .why("a local read has none")
+            .fix("use --consistency proven, which also needs only one replica"));
     }
     let client = context.client((asked.key_use() == KeyUse::Signs).then_some(how.valid_for)).await?;
     has_keys(&client).await?;
@@ -98,36 +94,34 @@ async fn read(context: &Context, client: &Client, asked: &Get) -> Result<Found> 
     let Get { max_age, at_least, write: how, .. } = asked;
     let (name, consistency) = (asked.name.as_bytes(), asked.consistency.as_deref());
     let keys = [StateKey::Kv(name)];
+    if *at_least > 0 && consistency != Some("proven") {
+        // Once a quorum has signed that block, no current or ordered read can precede it.
+        client.read_proven(&keys, Freshness { height: *at_least, max_age: None }).await?;
+    }
     let read = match consistency {
+        Some("ordered") => return get_ordered(context, client, how, name).await,
         Some("local") => return get_local(context, client, name).await,
         Some("proven") => {
             client.read_proven(&keys, Freshness { height: *at_least, max_age: *max_age }).await?
         }
-        Some("current") => client.read_current(&keys).await?,
-        None if client.public_key().is_none() => client.read_current(&keys).await?,
-        // Programs rely on the transaction that JSON and the receipt name.
-        None if !context.output.is_json() && how.receipt.is_none() => {
-            let hasty = client.with_timeout(CURRENT_WAIT.min(context.global.timeout / 4));
-            match hasty.read_current(&keys).await {
-                Ok(read) if !is_overdue(&read) => read,
-                // A transaction would be refused too, and would cost the client a part of its budget.
-                Err(error) if error.because(quorate_client::Reason::MissingRight).is_some() => {
-                    return Err(error.into());
-                }
-                _ => return get_ordered(context, client, how, name).await,
-            }
-        }
-        _ => return get_ordered(context, client, how, name).await,
+        _ => match client.read_current(&keys).await {
+            // No certificate covers the state before the first block.
+            Err(ClientError::TooOld(_)) if how.receipt.is_none() => match client.current_height().await? {
+                0 => return Err(absent(name, "a quorum says that the ledger has no block yet".to_owned())),
+                _ => client.read_current(&keys).await?,
+            },
+            read => read?,
+        },
     };
     if consistency.is_some() {
         note_state(context, &read);
+    } else if let Some(end) = read.kv(0).and_then(|stored| stored.expires).filter(|end| end.0 <= wall_ms()) {
+        // An idle ledger is late with the block that removes the key, but no transaction would find it.
+        return Err(absent(name, format!("by this machine's clock, it has expired at {}", time(end.0)))
+            .only_fix("to let the ledger's clock decide, with a proof: --consistency ordered")
+            .unproven());
     }
     proven(client, how, name, &read)
-}
-
-/// Whether the key's time has passed, but no block has followed. A transaction would not find the key.
-fn is_overdue(read: &ProvenRead) -> bool {
-    read.kv(0).and_then(|stored| stored.expires).is_some_and(|expires| expires.0 <= wall_ms())
 }
 
 fn absent(name: &[u8], why: String) -> Failure {

@@ -21,8 +21,7 @@ use std::path::Path;
 
 pub(super) const ASK_AGAIN: &str =
     "do not trust it; ask its sender for a new one from: quorate receipt disclose";
-const GET_ONE: &str =
-    "use the receipt of a sealed value's write, or that of a read: quorate kv get KEY --receipt FILE";
+const GET_ONE: &str = "use the receipt of a sealed value's write, or that of a read: quorate kv get KEY --consistency ordered --receipt FILE";
 
 pub(super) fn disclose(
     context: &Context,
@@ -54,7 +53,9 @@ pub(super) fn disclose(
         DisclosureError::Sealed(error) => does_not_open(&what, error),
         DisclosureError::OtherOperations(_) => cannot(error.to_string())
             .recoded(ErrorCode::BadInput)
-            .only_fix("disclose a read of the value alone: quorate kv get KEY --receipt FILE")
+            .only_fix(
+                "disclose a read of the value alone: quorate kv get KEY --consistency ordered --receipt FILE",
+            )
             .fix("or hand over all that quorate receipt show FILE lists: --whole-transaction"),
         DisclosureError::Ambiguous(2..) | DisclosureError::NoValue(_) => cannot(error.to_string())
             .only_fix("choose one with --operation INDEX, from 0; to list them: quorate receipt show FILE"),

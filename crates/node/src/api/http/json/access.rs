@@ -34,9 +34,8 @@ pub(super) struct Page {
     #[serde(default = "thousand")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,
-    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
-    /// before the request, or has status 503. The default is `local`, this replica's state as it
-    /// is.
+    /// With `current`, the default, the answer includes every write that was acknowledged before the
+    /// request, or has status 503. `local` needs no quorum, but may be stale.
     #[serde(default)]
     #[param(inline)]
     read: Read,
@@ -144,9 +143,8 @@ pub(super) struct Rights {
     /// The answer must reflect at least this block height.
     #[serde(default)]
     at_least: u64,
-    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
-    /// before the request, or has status 503. The default is `local`, this replica's state as it
-    /// is.
+    /// With `current`, the default, the answer includes every write that was acknowledged before the
+    /// request, or has status 503. `local` needs no quorum, but may be stale.
     #[serde(default)]
     #[param(inline)]
     read: Read,

@@ -56,9 +56,8 @@ pub(super) struct KeyOf {
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
-    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
-    /// before the request, or has status 503. The default is `local`, this replica's state as it
-    /// is.
+    /// With `current`, the default, the answer includes every write that was acknowledged before the
+    /// request, or has status 503. `local` needs no quorum, but may be stale.
     #[serde(default)]
     #[param(inline)]
     read: Read,
@@ -130,9 +129,8 @@ pub(super) struct KeysOf {
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
-    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
-    /// before the request, or has status 503. The default is `local`, this replica's state as it
-    /// is.
+    /// With `current`, the default, the answer includes every write that was acknowledged before the
+    /// request, or has status 503. `local` needs no quorum, but may be stale.
     #[serde(default)]
     #[param(inline)]
     read: Read,

@@ -21,9 +21,9 @@ const MAX_WAIT_MS: u32 = 30_000;
 #[serde(rename_all = "lowercase")]
 pub(super) enum Read {
     /// From the state that this replica has.
-    #[default]
     Local,
     /// Linearizable (X7).
+    #[default]
     Current,
 }
 
@@ -183,7 +183,7 @@ impl Paging {
     /// Completes `address`, the path and query of the next page.
     pub(super) fn next(&self, address: String) -> String {
         let read = match self.freshness {
-            Freshness(Read::Local, _) => String::new(),
+            Freshness(Read::Local, _) => "&read=local".to_owned(),
             Freshness(Read::Current, None) => "&read=current".to_owned(),
             Freshness(Read::Current, Some(wait_ms)) => format!("&read=current&wait_ms={wait_ms}"),
         };

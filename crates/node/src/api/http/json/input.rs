@@ -20,15 +20,16 @@ pub(super) struct NoParameters {}
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wait {
-    /// How long to wait for the outcome, in milliseconds, up to 300,000. The default is 10,000 with
-    /// `expect`. Without `expect` it is 0, and the answer to a new transaction is normally 202.
+    /// How long to wait for the outcome, in milliseconds, up to 300,000. The default is 10,000. With
+    /// `expect=any` it is 0, and the answer to a new transaction is normally 202.
     #[serde(default)]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     wait_ms: Option<u32>,
-    /// If set to `committed`, any other outcome is an HTTP error. The status is 409 if the
-    /// transaction failed, and 408 if its outcome is unknown.
+    /// With `committed`, the default, any other outcome is an HTTP error: 409 if the transaction failed,
+    /// and 408 if its outcome is unknown. With `any`, these are 200 and 202, so read the field `outcome`.
+    #[serde(default)]
     #[param(inline)]
-    pub(super) expect: Option<Expected>,
+    pub(super) expect: Expected,
     /// Leaves out of the receipt the handovers that lead to this epoch. `quorate receipt verify` then
     /// takes them from a whole proof, with `--handovers FILE`.
     #[serde(default)]
@@ -37,15 +38,25 @@ pub(super) struct Wait {
 
 impl Wait {
     pub(super) fn wait_ms(&self) -> u32 {
-        self.wait_ms.unwrap_or(if self.expect.is_some() { DEFAULT_WAIT_MS } else { 0 })
+        self.wait_ms.unwrap_or(if self.expect == Expected::Any { 0 } else { DEFAULT_WAIT_MS })
+    }
+
+    /// The address at which to ask for the outcome of `txid` in the same way.
+    pub(super) fn location(&self, txid: &str) -> String {
+        let expect = (self.expect == Expected::Any).then(|| "expect=any".to_owned());
+        let epoch = (self.from_epoch > 0).then(|| format!("from_epoch={}", self.from_epoch));
+        let query = Vec::from_iter(expect.into_iter().chain(epoch)).join("&");
+        format!("/v1/tx/{txid}{}{query}", if query.is_empty() { "" } else { "?" })
     }
 }
 
-/// The value of the `expect` parameter: the one outcome that the client treats as a success.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
+/// The value of the `expect` parameter: the outcomes that count as a success.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Expected {
+    #[default]
     Committed,
+    Any,
 }
 
 /// How keys and topics, which may contain arbitrary bytes, are encoded in a URL.
@@ -67,9 +78,8 @@ pub(super) struct Written {
     #[serde(default)]
     #[param(inline)]
     pub(super) encoding: Encoding,
-    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
-    /// before the request, or has status 503. The default is `local`, this replica's state as it
-    /// is.
+    /// With `current`, the default, the answer includes every write that was acknowledged before the
+    /// request, or has status 503. `local` needs no quorum, but may be stale.
     #[serde(default)]
     #[param(inline)]
     pub(super) read: Read,
@@ -84,9 +94,8 @@ pub(super) struct Written {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Fresh {
-    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
-    /// before the request, or has status 503. The default is `local`, this replica's state as it
-    /// is.
+    /// With `current`, the default, the answer includes every write that was acknowledged before the
+    /// request, or has status 503. `local` needs no quorum, but may be stale.
     #[serde(default)]
     #[param(inline)]
     pub(super) read: Read,

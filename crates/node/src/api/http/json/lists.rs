@@ -69,9 +69,8 @@ pub(super) struct ListOf {
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
-    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
-    /// before the request, or has status 503. The default is `local`, this replica's state as it
-    /// is.
+    /// With `current`, the default, the answer includes every write that was acknowledged before the
+    /// request, or has status 503. `local` needs no quorum, but may be stale.
     #[serde(default)]
     #[param(inline)]
     read: Read,
@@ -212,9 +211,8 @@ pub(super) struct EntriesOf {
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
-    /// `current` makes the read linearizable: the answer includes every write that was acknowledged
-    /// before the request, or has status 503. The default is `local`, this replica's state as it
-    /// is.
+    /// With `current`, the default, the answer includes every write that was acknowledged before the
+    /// request, or has status 503. `local` needs no quorum, but may be stale.
     #[serde(default)]
     #[param(inline)]
     read: Read,

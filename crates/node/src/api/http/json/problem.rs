@@ -36,7 +36,7 @@ pub(crate) struct Problem {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     over_budget: Option<bool>,
-    /// The answer that the request would have got without `expect`. Other errors lack this field.
+    /// The answer that the request would have got with `expect=any`. Other errors lack this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     outcome: Option<Box<Outcome>>,
@@ -109,7 +109,9 @@ impl Problem {
         Self {
             status: StatusCode::SERVICE_UNAVAILABLE.as_u16(),
             detail,
-            fix: Some("ask another gateway, or ask again; without read=current, the answer may be stale"),
+            fix: Some(
+                "ask another gateway, or ask again; for this replica's own state, which may be stale, pass read=local",
+            ),
             retry_after_ms: Some(1_000),
             ..Self::from(ErrorCode::TooOld)
         }
@@ -130,6 +132,14 @@ impl Problem {
             Self { retry_after_ms: (retry_after_ms > 0).then_some(retry_after_ms), ..Self::from(code) };
         if !over_budget {
             return problem;
+        }
+        if retry_after_ms == 0 {
+            return Self {
+                title: "the sender may not write".to_owned(),
+                detail: "the sender's budget is zero".to_owned(),
+                fix: Some("ask the operators for a budget; /v1/rights/KEY shows a key's roles"),
+                ..Self::from(ErrorCode::LimitExceeded)
+            };
         }
         Self {
             detail: "the sender has exhausted its budget".to_owned(),
