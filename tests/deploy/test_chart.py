@@ -11,7 +11,9 @@ from support.tools import CHART, ROOT, Failed, block, run
 
 FOUR = block("members: {alice")
 PROXY = block("proxy:\n")
-SECURE = PROXY + block("tlsSecret")
+OPEN = PROXY.split("  tlsSecret")[0]
+USERS = "  usersSecret: trade-proxy-users\n"
+SECURE = PROXY + USERS
 HTTP = PROXY.replace("etcd: 2379, consul: 8500", "http: 7300")
 BACKUP = block("backup: {")
 DATED_TASKS = block("tasksUntil")
@@ -57,7 +59,8 @@ def test_a_node_does_without_tls_only_on_request(values, plain):
 
 def test_only_the_named_clients_may_reach_the_proxy():
     nodes, proxies = render(PROXY)["NetworkPolicy/trade"]["ingress"]
-    assert nodes == {"ports": [{"port": 7238, "protocol": "TCP"}, {"port": 7238, "protocol": "UDP"}]}
+    ports = [(7238, "TCP"), (7238, "UDP"), (2381, "TCP")]
+    assert nodes == {"ports": [{"port": port, "protocol": protocol} for port, protocol in ports]}
     assert proxies["from"] == yaml.safe_load(PROXY)["proxy"]["allowFrom"]
     assert {port["port"] for port in proxies["ports"]} == {2379, 8500}
 
@@ -68,9 +71,10 @@ def test_the_proxy_serves_http(others):
     ports = values["proxy"]["ports"] = {"http": 7300} | others
     objects = render(yaml.safe_dump(values))
     _, proxy = objects["StatefulSet/trade-bob"]["template"]["spec"]["containers"]
-    assert set(proxy["args"]) == {"proxy", "--shared", *(f"--{name}=[::]:{port}" for name, port in ports.items())}
-    assert {port["name"]: port["containerPort"] for port in proxy["ports"]} == ports
-    assert proxy["readinessProbe"]["httpGet"]["port"] in ports
+    listening = {f"--{name}=[::]:{port}" for name, port in (ports | {"metrics": 2381}).items()}
+    assert {arg for arg in proxy["args"] if not arg.startswith("--tls-")} == {"proxy", "--shared", *listening}
+    named = {port["name"]: port["containerPort"] for port in proxy["ports"]}
+    assert named.pop(proxy["readinessProbe"]["httpGet"]["port"]) == 2381 and named == ports
     service = objects["Service/trade-proxy"]
     assert {port["targetPort"]: port["port"] for port in service["ports"]} == ports
     assert ("sessionAffinity" in service) == bool(others), "any proxy can answer any request of http"
@@ -81,13 +85,13 @@ def test_the_proxy_serves_http(others):
 
 @pytest.mark.parametrize("ports", ["http: 7300", "etcd: 2379", "http: 7300, etcd: 2379"])
 def test_passwords_are_enough_where_all_clients_can_log_in(ports):
-    bob = render(HTTP.replace("http: 7300", ports) + "  usersSecret: a")["StatefulSet/trade-bob"]
+    bob = render(f"proxy: {{ports: {{{ports}}}, tlsSecret: a, usersSecret: b}}")["StatefulSet/trade-bob"]
     assert "--users=/proxy-users/users.toml" in bob["template"]["spec"]["containers"][1]["args"]
 
 
 @pytest.mark.parametrize("proxy", [PROXY, HTTP], ids=["etcd", "http"])
 def test_only_the_proxy_gets_its_secrets_and_its_probes_need_no_certificate(proxy):
-    objects = render(proxy + block("tlsSecret") + "tasks: {alice: shell}")
+    objects = render(proxy + USERS + "tasks: {alice: shell}")
     pod = objects["StatefulSet/trade-bob"]["template"]["spec"]
     node, proxy = pod["containers"]
     options = dict(arg.split("=") for arg in proxy["args"] if "=" in arg)
@@ -246,18 +250,19 @@ def test_a_release_needs_members():
         ("storage: {retainDays: 0}", "/storage/retainDays"),
         ("env: {QUORATE_STORAGE__RETAIN_BLOCKS: 1000000}", "want string"),
         ("env: {QUORATE_API__TLS_CLIENTS: ca.pem}", "no client certificate"),
-        ("proxy: {ports: {etcd: 2379}}", "proxy.allowFrom is empty"),
+        (OPEN, "a cluster may ignore a NetworkPolicy"),
         (PROXY + "clientSecret: ''", "clientSecret is missing"),
         (PROXY.replace("8500", "7238"), "proxy.ports must differ"),
         (SECURE.replace("8500", "2381"), "proxy.metricsPort, by default 2381, must differ"),
-        (PROXY + "  clientsSecret: a", "needs proxy.tlsSecret"),
-        (PROXY + "  usersSecret: a", "would bypass proxy.usersSecret"),
+        (OPEN + "  clientsSecret: a", "needs proxy.tlsSecret"),
+        (OPEN + "  usersSecret: a", "would bypass proxy.usersSecret"),
         (PROXY.replace("etcd: 2379, ", "") + "  usersSecret: a", "needs proxy.ports.etcd"),
-        (PROXY.replace("etcd: 2379", "http: 7300") + "  usersSecret: a", "would bypass proxy.usersSecret"),
-        ("proxy: {ports: {http: 7300}}", "proxy.allowFrom is empty"),
+        (OPEN.replace("etcd: 2379", "http: 7300") + "  usersSecret: a", "would bypass proxy.usersSecret"),
+        ("proxy: {ports: {http: 7300}, tlsSecret: a}", "a cluster may ignore a NetworkPolicy"),
+        ("proxy: {ports: {http: 7300}, usersSecret: a}", "passwords would travel in plain"),
         (HTTP.replace("7300", "7238"), "proxy.ports must differ"),
         (HTTP.replace("7300", "80"), "/proxy/ports/http"),
-        (PROXY + "  tlsSecret: trade-bob", "the proxy has the Secret of bob"),
+        (PROXY.replace("trade-proxy-tls", "trade-bob"), "the proxy has the Secret of bob"),
     ],
 )
 def test_a_bad_value_is_explained(changes, error):

@@ -17,6 +17,7 @@ pytestmark = pytest.mark.containers
 
 # The cluster has one machine, with two cores.
 SMALL = 'spreadBy: ""\nresources: {requests: {cpu: 250m}}\n'
+CERTIFICATE = "--cert shop/tls.pem --key shop/tls-key.pem"
 OTHER_VALUES = """
 image: {tag: "1", pullSecrets: [registry]}
 tls: false
@@ -125,6 +126,7 @@ def test_four_members(cluster):
 
 
 def add_the_proxy(cluster):
+    shell(block("trade-proxy-users --from-file") + "quorate tls add --host shop --ca proxy-tls --out shop")
     Path("trade.yaml").write_text(four_members() + block("proxy:\n"))
     shell("helm upgrade trade $CHART -f trade.yaml")
     shell("kubectl wait statefulset --all --for jsonpath=.status.observedGeneration=3 --timeout 5m")
@@ -137,10 +139,15 @@ def add_the_proxy(cluster):
     first, *_, last = until(
         "the Service has four proxies", lambda: len(found := cluster.endpoints()["trade-proxy"]) == 4 and found
     )
-    until("a proxy writes", lambda: http(f"http://{first}:2379/v3/kv/put", '{"key": "YQ==", "value": "Yg=="}'))
-    answer = until("another reads", lambda: http(f"http://{last}:2379/v3/kv/range", '{"key": "YQ=="}'))
+
+    def ask(pod, path, body, method="POST"):
+        options = f"-X {method} --connect-to ::{pod}: --cacert proxy-tls/ca.pem {CERTIFICATE}".split()
+        return run("curl", "-sSf", *options, f"https://trade-proxy.default.svc:{path}", "--data-binary", body)
+
+    until("a proxy writes", lambda: ask(first, "2379/v3/kv/put", '{"key": "YQ==", "value": "Yg=="}'))
+    answer = until("another reads", lambda: ask(last, "2379/v3/kv/range", '{"key": "YQ=="}'))
     assert json.loads(answer)["kvs"][0]["value"] == "Yg=="
-    until("it serves Consul", lambda: json.loads(http(f"http://{first}:8500/v1/kv/a", "b", method="PUT")))
+    until("it serves Consul", lambda: json.loads(ask(first, "8500/v1/kv/a", "b", "PUT")))
     assert any(node.files(f"trade-{name}", "proxy/state/quorate") for name in MEMBERS), "a proxy keeps its sessions"
 
 
@@ -164,13 +171,13 @@ def lose_a_volume(cluster):
 def test_the_proxy_serves_http_without_coord(cluster):
     password = shell(block("trade-proxy-users --from-file") + "quorate tls add --host shop --ca proxy-tls --out shop")
     [password] = re.findall(r"^[0-9a-f]{32}$", password, re.MULTILINE)
-    proxy = block("proxy:\n").replace("etcd: 2379, consul: 8500", "http: 7300")
-    install(values=proxy + "  usersSecret: trade-proxy-users\n")
-    url = "http://trade-proxy.default.svc:7300/verified/v1"
+    proxy = block("proxy:\n").replace("etcd: 2379, consul: 8500", "http: 7300") + "  usersSecret: trade-proxy-users\n"
+    install(values=proxy.replace("  clientsSecret: trade-proxy-clients\n", ""))
+    url = "https://trade-proxy.default.svc:7300/verified/v1"
     assert url in shell("helm get notes trade")
 
     def ask(member, route, body, options=f"--user shop:{password}"):
-        to = f"--connect-to ::{address(cluster, f'trade-{member}-0')}:"
+        to = f"--connect-to ::{address(cluster, f'trade-{member}-0')}: --cacert proxy-tls/ca.pem"
         return run("curl", "-sSf", *f"{to} {options}".split(), f"{url}/{route}", "--json", body)
 
     until("the Service has four proxies", lambda: len(cluster.endpoints()["trade-proxy"]) == 4)
@@ -179,17 +186,15 @@ def test_the_proxy_serves_http_without_coord(cluster):
     with pytest.raises(Failed, match="error: 401"):
         ask("bob", "submit", signed, "")
 
-    Path("trade.yaml").write_text(four_members() + proxy + block("tlsSecret"))
-    url = url.replace("http:", "https:")
+    Path("trade.yaml").write_text(four_members() + proxy)
     assert url in shell("helm upgrade trade $CHART -f trade.yaml")
     shell("kubectl wait statefulset --all --for jsonpath=.status.observedGeneration=3 --timeout 5m")
     shell(block("kubectl delete pod").replace("alice bob carol dave", "dave"))
     probe(cluster, "trade-dave-0", "livenessProbe", "proxy")
-    trusting = f"--user shop:{password} --cacert proxy-tls/ca.pem"
-    certified = f"{trusting} --cert shop/tls.pem --key shop/tls-key.pem"
+    certified = f"--user shop:{password} {CERTIFICATE}"
     assert json.loads(until("it reads", lambda: ask("dave", "get", '{"key": "a"}', certified)))["value"] == "b"
     with pytest.raises(Failed):
-        ask("dave", "get", '{"key": "a"}', trusting)
+        ask("dave", "get", '{"key": "a"}')
 
 
 def release(name, options=""):

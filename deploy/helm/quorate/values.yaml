@@ -99,17 +99,17 @@ proxy:
   # A port for each protocol to serve: http, etcd, consul or kubernetes, as in {http: 7300}. With none,
   # there is no proxy. All but http need the application coord.
   ports: {}
-  # Who may reach these ports, as in `from` of a NetworkPolicy. Required with a proxy.
+  # Who may reach these ports, as in `from` of a NetworkPolicy. By default anybody.
   allowFrom: []
-  # A Secret with tls.crt and tls.key, as `kubectl create secret tls` makes it. The ports then accept
-  # only TLS.
+  # A Secret with tls.crt and tls.key, as `kubectl create secret tls` makes it. The ports accept only
+  # TLS. A proxy needs this Secret, and at least one of the next two.
   tlsSecret: ""
-  # A Secret with ca.crt. Clients then need a certificate from one of its authorities.
+  # A Secret with ca.crt. Clients then need a certificate from one of its authorities, which no list
+  # in that file revokes.
   clientsSecret: ""
   # A Secret with users.toml, from `quorate password set`. Clients of http and etcd must then log in.
   usersSecret: ""
   # A port for probes and metrics alone, without TLS. It is open to the same clients as the nodes.
-  # By default 2381 with tlsSecret, and else none.
   # metricsPort: 2381
   # More options of `quorate proxy`, such as [--scope, "shop/*"].
   args: []

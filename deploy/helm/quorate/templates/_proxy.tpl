@@ -1,7 +1,7 @@
-{{- /* The proxy's port for probes and metrics, if it has one. Probes have no client certificate. */}}
+{{- /* The proxy's port for probes and metrics, if there is a proxy. Probes have no client certificate. */}}
 {{- define "quorate.proxyMetrics" -}}
 {{- with .Values.proxy }}
-{{- if and .ports (or .metricsPort .tlsSecret) }}{{ .metricsPort | default 2381 }}{{ end }}
+{{- if .ports }}{{ .metricsPort | default 2381 }}{{ end }}
 {{- end }}
 {{- end }}
 

@@ -74,9 +74,6 @@
   {{- if not .Values.clientSecret }}
     {{- fail "clientSecret is missing: the proxy needs a Secret with client.pem" }}
   {{- end }}
-  {{- if not .Values.proxy.allowFrom }}
-    {{- fail "proxy.allowFrom is empty: whoever reaches the proxy writes with its key, so say who may" }}
-  {{- end }}
   {{- $ports := append (values .Values.proxy.ports) 7238 | toStrings }}
   {{- if ne (len $ports) (len (uniq $ports)) }}
     {{- fail "proxy.ports must differ from each other, and from the node's port, 7238" }}
@@ -93,6 +90,12 @@
     {{- end }}
     {{- if and .usersSecret (omit .ports "etcd" "http") (not .clientsSecret) }}
       {{- fail "the other ports would bypass proxy.usersSecret: serve only etcd and http, or set proxy.clientsSecret" }}
+    {{- end }}
+    {{- if not (or .clientsSecret .usersSecret) }}
+      {{- fail "whoever reaches the proxy would write with its key, and a cluster may ignore a NetworkPolicy: set proxy.tlsSecret, with proxy.clientsSecret or proxy.usersSecret" }}
+    {{- end }}
+    {{- if not .tlsSecret }}
+      {{- fail "proxy.usersSecret needs proxy.tlsSecret: passwords would travel in plain" }}
     {{- end }}
   {{- end }}
   {{- range include "quorate.proxySecrets" . | fromJson }}

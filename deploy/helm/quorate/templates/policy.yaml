@@ -26,7 +26,7 @@ spec:
         {{- end }}
       {{- end }}
 {{- with .Values.proxy.ports }}
-    - from: {{ toJson $.Values.proxy.allowFrom }}
+    - from: {{ toJson ($.Values.proxy.allowFrom | default list) }}
       ports:
         {{- range . }}
         - {port: {{ . }}, protocol: TCP}

@@ -54,19 +54,15 @@ spec:
             {{- range $protocol, $port := . }}
             - --{{ $protocol }}=[::]:{{ $port }}
             {{- end }}
-            {{- if $.Values.proxy.tlsSecret }}
             - --tls-cert=/proxy-tls/tls.crt
             - --tls-key=/proxy-tls/tls.key
-            {{- end }}
             {{- if $.Values.proxy.clientsSecret }}
             - --tls-clients=/proxy-clients/ca.crt
             {{- end }}
             {{- if $.Values.proxy.usersSecret }}
             - --users=/proxy-users/users.toml
             {{- end }}
-            {{- with $metrics }}
-            - --metrics=[::]:{{ . }}
-            {{- end }}
+            - --metrics=[::]:{{ $metrics }}
             {{- range $.Values.proxy.args }}
             - {{ quote . }}
             {{- end }}
@@ -85,16 +81,14 @@ spec:
             {{- range $protocol, $port := . }}
             - {name: {{ $protocol }}, containerPort: {{ $port }}, protocol: TCP}
             {{- end }}
-          {{- if $metrics }}
             - {name: proxy-metrics, containerPort: {{ $metrics }}, protocol: TCP}
           # This port opens before the proxy loads its state, so a long start needs no probe of its own.
           livenessProbe:
             httpGet: {path: /livez, port: proxy-metrics}
             timeoutSeconds: 5
             failureThreshold: 6
-          {{- end }}
           readinessProbe:
-            httpGet: {path: /health, port: {{ if $metrics }}proxy-metrics{{ else }}{{ keys . | sortAlpha | first }}{{ end }}}
+            httpGet: {path: /health, port: proxy-metrics}
             periodSeconds: 5
             timeoutSeconds: 5
         {{- end }}
