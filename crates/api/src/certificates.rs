@@ -1,25 +1,18 @@
-//! Reads certificate files in the common formats, and verifies the certificates of nodes.
+//! Reads certificate files in the common formats, and says why clients would refuse a certificate.
 
 use quorate_types::text_file::{self, TextFileError};
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{
-    WebPkiSupportedAlgorithms, ring, verify_tls12_signature as verify12, verify_tls13_signature as verify13,
-};
+use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use rustls::{CertificateError, Error, RootCertStore};
 
 /// Parses `file`, which holds either PEM certificates or a single DER certificate.
 ///
 /// # Errors
 /// If `file` contains no certificate. The message gives the reason but not the file name.
 pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
-    // Detect DER by its first two bytes. No text file begins with the same bytes.
-    if let [0x30, 0x81 | 0x82, ..] = file {
+    if is_der(file) {
         let certificate = CertificateDer::from(file.to_vec());
         return match RootCertStore::empty().add(certificate.clone()) {
             Ok(()) => Ok(vec![certificate]),
@@ -32,16 +25,9 @@ pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String>
     if found.is_empty() { Err(format!("it has no certificate, only {}", contents(&text))) } else { Ok(found) }
 }
 
-/// The labels of the PEM blocks in `file` that [`certificates`] skips, such as `X509 CRL`. A block counts even in
-/// the middle of a line, where joining two files can leave it.
-pub fn skipped_blocks(file: &[u8]) -> Vec<String> {
-    let text = pem(file).unwrap_or_default();
-    let labels = text
-        .split("-----BEGIN ")
-        .skip(1)
-        .filter_map(|rest| Some(rest.lines().next()?.split_once("-----")?.0));
-    let skipped: BTreeSet<&str> = labels.filter(|label| *label != "CERTIFICATE").collect();
-    skipped.into_iter().map(str::to_owned).collect()
+/// No text file begins with the first two bytes of a certificate in DER.
+pub(crate) fn is_der(file: &[u8]) -> bool {
+    matches!(file, [0x30, 0x81 | 0x82, ..])
 }
 
 /// Reads the private key of a PEM file.
@@ -59,13 +45,20 @@ pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
 }
 
 /// Decodes a PEM file as text. An editor may have saved the file as UTF-16 or with a byte-order
-/// mark.
-fn pem(file: &[u8]) -> Result<String, String> {
-    match text_file::from_bytes(file.to_vec()) {
+/// mark, or may have indented it. Joining two files can leave a mark, or no line end, between them.
+pub(crate) fn pem(file: &[u8]) -> Result<String, String> {
+    let text = match text_file::from_bytes(file.to_vec()) {
         // Text outside the PEM blocks may have any encoding, so tolerate invalid UTF-8.
-        Err(TextFileError::Encoding { .. }) => Ok(String::from_utf8_lossy(file).into_owned()),
-        text => text.map_err(|error| error.to_string()),
-    }
+        Err(TextFileError::Encoding { .. }) => String::from_utf8_lossy(file).into_owned(),
+        text => text.map_err(|error| error.to_string())?,
+    };
+    let text = text.replace('\u{feff}', "").replace("----------BEGIN ", "-----\n-----BEGIN ");
+    Ok(text
+        .split(['\n', '\r'])
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .flat_map(|line| [line, "\n"])
+        .collect())
 }
 
 /// Lists the labels of the PEM blocks in `text`, such as `PRIVATE KEY`.
@@ -159,66 +152,6 @@ fn reason(error: &Error) -> String {
         return "it is marked as the certificate of an authority (basicConstraints CA:TRUE)".to_owned();
     }
     text.strip_prefix("invalid peer certificate: ").unwrap_or(&text).to_owned()
-}
-
-/// A certificate verifier that may have a pinned certificate. It accepts `known` for every host,
-/// even after expiry. Any other certificate must come from a trusted authority and match the host.
-#[derive(Debug)]
-pub(crate) struct KnownOrTrusted {
-    known: Option<CertificateDer<'static>>,
-    others: Option<Arc<WebPkiServerVerifier>>,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl KnownOrTrusted {
-    pub(crate) fn new(known: Option<CertificateDer<'static>>, roots: RootCertStore) -> Self {
-        let provider = Arc::new(ring::default_provider());
-        let algorithms = provider.signature_verification_algorithms;
-        // `build` fails if `roots` has no usable authority. The verifier then accepts only `known`.
-        let others = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok();
-        Self { known, others, algorithms }
-    }
-}
-
-impl ServerCertVerifier for KnownOrTrusted {
-    fn verify_server_cert(
-        &self,
-        own: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        host: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        if self.known.as_ref() == Some(own) {
-            return Ok(ServerCertVerified::assertion());
-        }
-        match &self.others {
-            Some(others) => others.verify_server_cert(own, intermediates, host, ocsp, now),
-            None => Err(CertificateError::UnknownIssuer.into()),
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify12(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify13(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
 }
 
 #[cfg(test)]

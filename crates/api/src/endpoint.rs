@@ -1,8 +1,10 @@
 //! Parses the address of a node's client API, and sets up TLS for the connection.
 
-use crate::certificates::{KnownOrTrusted, certificates, identity, private_key};
+use crate::authorities::Authorities;
+use crate::certificates::{certificates, identity, private_key};
+use crate::verifiers::KnownOrTrusted;
+use rustls::ClientConfig;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::{ClientConfig, RootCertStore};
 use std::net::Ipv6Addr;
 use std::sync::Arc;
 use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
@@ -10,11 +12,11 @@ use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 /// The default port of the client API.
 const DEFAULT_PORT: u16 = 7238;
 
-/// The contents of a client's certificate files. Only `https` connections use them.
+/// The contents of a client's certificate files. With any of them, an address without a scheme means `https`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tls {
-    /// The CA or node certificates that the client trusts. The bytes hold either PEM certificates
-    /// or a single DER certificate.
+    /// The CA or node certificates that the client trusts. The bytes hold either certificates and
+    /// revocation lists in PEM, or a single DER certificate.
     pub trusted: Option<Vec<u8>>,
     /// The client's own certificate and private key, in PEM. The client shows the certificate to
     /// nodes that ask for one.
@@ -48,15 +50,35 @@ impl Tls {
         Ok(config)
     }
 
-    fn verifier(&self) -> Result<Arc<KnownOrTrusted>, String> {
+    /// All that the client trusts: the certificates of `known`, and then those of `trusted`.
+    ///
+    /// # Errors
+    /// If one of the two is unusable.
+    pub fn authorities(&self) -> Result<Authorities, String> {
         let read = |file: &Option<Vec<u8>>| match file {
-            Some(file) => certificates(file).map_err(|why| format!("the trusted certificates: {why}")),
-            None => Ok(Vec::new()),
+            Some(file) => Authorities::parse(file).map_err(|why| format!("the trusted certificates: {why}")),
+            None => Ok(Authorities::default()),
         };
-        let known = read(&self.known)?;
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(read(&self.trusted)?.into_iter().chain(known.iter().cloned()));
-        Ok(Arc::new(KnownOrTrusted::new(known.into_iter().next(), roots)))
+        Ok(read(&self.known)?.joined(read(&self.trusted)?))
+    }
+
+    /// The URL that `address` stands for. Without a scheme, it may also lack the port.
+    pub fn url(&self, address: &str) -> String {
+        let (address, scheme) = (address.trim(), if *self == Self::default() { "http" } else { "https" });
+        if address.contains("://") || address.is_empty() {
+            return address.to_owned();
+        }
+        match address.parse::<Ipv6Addr>() {
+            Ok(address) => format!("{scheme}://[{address}]:{DEFAULT_PORT}"),
+            Err(_) if has_port(address) => format!("{scheme}://{address}"),
+            Err(_) => format!("{scheme}://{address}:{DEFAULT_PORT}"),
+        }
+    }
+
+    fn verifier(&self) -> Result<Arc<KnownOrTrusted>, String> {
+        let authorities = self.authorities()?;
+        let known = authorities.certificates().first().filter(|_| self.known.is_some()).cloned();
+        Ok(Arc::new(KnownOrTrusted::new(known, authorities)))
     }
 
     fn identity_text(&self) -> Result<Option<String>, String> {
@@ -80,15 +102,15 @@ pub enum EndpointError {
     File(String, String),
 }
 
-/// Parses `HOST:PORT`, `http://HOST:PORT` or `https://HOST:PORT`. If `address` has no scheme, the
-/// port is optional. Returns the URL and the endpoint to connect to.
+/// Parses `HOST:PORT`, `http://HOST:PORT` or `https://HOST:PORT`. See [`Tls::url`] for the first form.
+/// Returns the URL and the endpoint to connect to.
 ///
 /// # Errors
 /// If the address has another form, or if it uses `https` and the certificates in `tls` are missing
 /// or unusable.
 pub fn endpoint(address: &str, tls: &Tls) -> Result<(String, Endpoint), EndpointError> {
     let malformed = || EndpointError::Malformed(address.to_owned());
-    let url = url(address.trim());
+    let url = tls.url(address);
     let (scheme, host) = url.split_once("://").ok_or_else(malformed)?;
     if host.is_empty() || !["http", "https"].contains(&scheme) {
         return Err(malformed());
@@ -114,17 +136,6 @@ pub fn endpoint(address: &str, tls: &Tls) -> Result<(String, Endpoint), Endpoint
     }
     let endpoint = endpoint.tls_config_with_verifier(config, verifier);
     Ok((url.clone(), endpoint.map_err(|error| refused(causes(&error)))?))
-}
-
-/// Converts `address` to a URL. The scheme defaults to `http`.
-fn url(address: &str) -> String {
-    if address.contains("://") || address.is_empty() {
-        return address.to_owned();
-    }
-    if let Ok(address) = address.parse::<Ipv6Addr>() {
-        return format!("http://[{address}]:{DEFAULT_PORT}");
-    }
-    if has_port(address) { format!("http://{address}") } else { format!("http://{address}:{DEFAULT_PORT}") }
 }
 
 /// Whether the address ends with a port. The colons of an IPv6 address in brackets do not count.

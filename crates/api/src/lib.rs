@@ -1,5 +1,6 @@
 //! The gRPC client API: generated code, and conversions between its messages and `quorate-types`.
 
+mod authorities;
 mod cause;
 mod certificates;
 pub mod condition;
@@ -12,6 +13,7 @@ pub mod roles;
 #[cfg(feature = "server")]
 pub mod server;
 mod tls_files;
+mod verifiers;
 
 /// Generated from `proto/quorate/v1/ledger.proto`.
 #[allow(clippy::all, unreachable_pub, missing_docs, clippy::wildcard_imports)]
@@ -28,8 +30,9 @@ pub use convert::{
     transaction_from, transaction_to,
 };
 
+pub use authorities::Authorities;
 pub use cause::{Cause, Reason};
-pub use certificates::{certificates, identity, private_key, refusal, skipped_blocks, usable};
+pub use certificates::{certificates, identity, private_key, refusal, usable};
 pub use endpoint::{EndpointError, Tls, causes, endpoint};
 pub use tls_files::TlsFiles;
 

@@ -1,7 +1,10 @@
 //! The HTTP server behind every port of Quorate: a node's, the proxy's, the console's and a follower's. Each of them
 //! brings its own routes and limits, and chooses which hosts it answers to.
 
+mod closing;
 mod unread;
+
+pub use closing::Grace;
 
 use axum::Router;
 use axum::serve::Listener;
@@ -59,6 +62,7 @@ pub fn serve(stream: Box<dyn Stream>, routes: Router, limits: Limits, stop: Task
         let Limits { header_time, keep_alive, calls, windows, ping } = limits;
         let mut builder = Builder::new(TokioExecutor::new());
         builder.http1().timer(TokioTimer::new()).header_read_timeout(header_time).keep_alive(keep_alive);
+        builder.http1().half_close(true);
         builder
             .http2()
             .timer(TokioTimer::new())
@@ -71,10 +75,10 @@ pub fn serve(stream: Box<dyn Stream>, routes: Router, limits: Limits, stop: Task
             .initial_connection_window_size(windows[1])
             .keep_alive_interval(ping[0])
             .keep_alive_timeout(ping[1]);
-        let mut serving = pin!(
-            builder
-                .serve_connection(TokioIo::new(stream), TowerToHyperService::new(unread::ReadingOn(routes)))
-        );
+        let grace = Grace::default();
+        let stream = TokioIo::new(closing::Closing::new(stream, grace.clone()));
+        let service = TowerToHyperService::new(unread::ReadingOn(routes, grace));
+        let mut serving = pin!(builder.serve_connection(stream, service));
         tokio::select! {
             served = serving.as_mut() => if let Err(error) = served {
                 tracing::debug!(%error, "a client's connection failed");

@@ -1,5 +1,6 @@
 //! A client's certificate files, which can be renewed while the client runs.
 
+use crate::authorities::Authorities;
 use crate::certificates::{certificates, out_of_date};
 use crate::endpoint::Tls;
 use rustls::pki_types::UnixTime;
@@ -24,9 +25,9 @@ impl TlsFiles {
     pub fn read_again(&self, old: &Tls) -> Tls {
         let mut tls = old.clone();
         let usable = |part: &Tls| part.client_config().is_ok();
-        let trusted = read(&self.trusted).filter(|file| certificates(file).is_ok());
+        let trusted = read(&self.trusted).filter(|file| Authorities::parse(file).is_ok());
         tls.trusted = trusted.or(tls.trusted);
-        let known = read(&self.known).filter(|file| certificates(file).is_ok());
+        let known = read(&self.known).filter(|file| Authorities::parse(file).is_ok());
         tls.known = known.or(tls.known);
         let own = Tls { identity: read(&self.identity), ..Tls::default() };
         if own.identity.is_some() && usable(&own) && (is_current(&own) || !is_current(old)) {

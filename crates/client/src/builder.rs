@@ -11,7 +11,7 @@ use crate::signing::{LastFailure, QueuedKey};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use quorate_api::{EndpointError, Tls, TlsFiles, certificates, identity, v1};
+use quorate_api::{Authorities, EndpointError, Tls, TlsFiles, identity, v1};
 use quorate_crypto::Ed25519Signer;
 use quorate_crypto::discretion::file_name;
 use quorate_custody::SigningKey;
@@ -107,7 +107,8 @@ impl Builder {
         self
     }
 
-    /// Sets the PEM-encoded certificate authorities to trust for `https://` gateways. TLS keeps the
+    /// Sets the PEM-encoded certificate authorities to trust, and their revocation lists. An endpoint
+    /// without a scheme then means `https://`, as it does with any other certificate. TLS keeps the
     /// traffic private, but is not needed to trust the answers: with or without TLS, the client
     /// verifies their proofs against the genesis.
     #[must_use]
@@ -118,13 +119,14 @@ impl Builder {
     }
 
     /// Like [`Builder::tls_trust`], but reads the certificates from the PEM file at `path`. The
-    /// client reads the file again for each new connection. While the file is missing or unusable,
-    /// the client keeps the certificates that it has.
+    /// client reads the file again for each new connection, and closes an open one within 10 s after the
+    /// file has revoked its gateway. While the file is missing or unusable, the client keeps what it has.
     ///
     /// # Errors
-    /// If the file cannot be read, or has no certificate.
+    /// If the file cannot be read, has no certificate, or has a revocation list that cannot be honoured.
     pub fn tls_trust_file(mut self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        self.tls.trusted = Some(certificate_file(&[path.as_ref()], |file| certificates(file).map(|_| ()))?);
+        self.tls.trusted =
+            Some(certificate_file(&[path.as_ref()], |file| Authorities::parse(file).map(drop))?);
         self.tls_files.trusted = Some(absolute(path.as_ref()));
         Ok(self)
     }
@@ -136,7 +138,7 @@ impl Builder {
     /// # Errors
     /// If the file cannot be read, or has no certificate.
     pub fn tls_known_file(mut self, path: impl AsRef<Path>) -> Result<Self, ClientError> {
-        self.tls.known = Some(certificate_file(&[path.as_ref()], |file| certificates(file).map(|_| ()))?);
+        self.tls.known = Some(certificate_file(&[path.as_ref()], |file| Authorities::parse(file).map(drop))?);
         self.tls_files.known = Some(absolute(path.as_ref()));
         Ok(self)
     }

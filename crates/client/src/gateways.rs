@@ -14,6 +14,7 @@ mod lookup;
 mod meter;
 mod opening;
 mod pool;
+mod revocable;
 mod trust;
 
 pub(crate) use addresses::{Addresses, keeps_tls};

@@ -76,10 +76,15 @@ pub enum LinkFault {
     NeedsTls,
     /// Only the client uses TLS.
     NoTls,
+    /// A list among the trusted certificates revokes the gateway's certificate.
+    Revoked,
+    /// The gateway knows the client's certificate as revoked.
+    IdentityRevoked,
 }
 
 /// What the client puts before an obscure error of a library.
-const HINTS: [(LinkFault, &str); 7] = [
+const HINTS: [(LinkFault, &str); 8] = [
+    (LinkFault::IdentityRevoked, "the gateway refuses the client certificate, which is revoked"),
     (LinkFault::Authority, "the gateway's certificate is marked as that of an authority"),
     (
         LinkFault::IdentityExpired,
@@ -93,7 +98,8 @@ const HINTS: [(LinkFault, &str); 7] = [
 ];
 
 /// The errors of libraries and of the system that need no hint, in lower case.
-const PLAIN: [(LinkFault, &str); 15] = [
+const PLAIN: [(LinkFault, &str); 16] = [
+    (LinkFault::Revoked, "peer certificate: revoked"),
     (LinkFault::Untrusted, "peer certificate: unknownissuer"),
     (LinkFault::Untrusted, "peer certificate: badsignature"),
     (LinkFault::OtherHost, "not valid for name"),
@@ -137,6 +143,7 @@ fn hint(has_tls: bool, text: &str) -> Option<LinkFault> {
         true if says(&["InvalidContentType"]) => Some(LinkFault::NoTls),
         true if says(&["CertificateRequired"]) => Some(LinkFault::NoIdentity),
         true if says(&["alert: CertificateExpired"]) => Some(LinkFault::IdentityExpired),
+        true if says(&["alert: CertificateRevoked"]) => Some(LinkFault::IdentityRevoked),
         true if says(&mismatches) => None,
         true if says(&["CaUsedAsEndEntity"]) => Some(LinkFault::Authority),
         true if says(&["received fatal alert"]) => Some(LinkFault::IdentityRefused),

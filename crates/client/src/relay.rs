@@ -60,7 +60,9 @@ impl Relay {
     /// Whether the builder's settings allow a further gateway at `address`: see
     /// [`crate::Builder::follow_members`].
     pub fn may_add(&self, address: &str) -> bool {
-        self.follows != Some(false) && keeps_tls(&self.endpoints, address)
+        let tls = self.dialer.tls();
+        let given = Vec::from_iter(self.endpoints.iter().map(|one| tls.url(one)));
+        self.follows != Some(false) && keeps_tls(&given, &tls.url(address))
     }
 
     pub(crate) fn given(&self) -> Result<Vec<Gateway>, ClientError> {

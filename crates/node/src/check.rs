@@ -1,11 +1,13 @@
 //! Checks settings without starting a node, for `quorate node check`. Nothing here writes a file.
 
 use crate::api::certificate::RenewedTls;
+use crate::api::chain::Chain;
+use crate::api::tls_setup::read_authorities;
 use crate::config::FileConfig;
 use crate::error::{NodeError, TlsError};
 use crate::pipeline::signer::longest_statement;
 use crate::startup::peer_names;
-use quorate_api::{certificates, identity, refusal};
+use quorate_api::{identity, refusal};
 use quorate_custody::SigningKey;
 use quorate_proof::TrustRoot;
 use rustls::pki_types::UnixTime;
@@ -34,16 +36,18 @@ pub fn check_certificates(config: &FileConfig, host: Option<&str>) -> Result<Opt
     let read =
         |path: &PathBuf| std::fs::read(path).map_err(|error| TlsError::File(path.clone(), error.to_string()));
     let peer = &config.peer;
-    if let Some(path) = &peer.gateways_trust {
-        certificates(&read(path)?).map_err(|why| TlsError::File(path.clone(), why))?;
-    }
+    let trusted = peer.gateways_trust.as_deref().map(read_authorities).transpose()?.unwrap_or_default();
     if let Some((own, key)) = peer.gateways_cert.as_ref().zip(peer.gateways_key.as_ref()) {
         let both = [read(own)?, b"\n".to_vec(), read(key)?].concat();
         identity(&both).map_err(|why| TlsError::File(own.clone(), why))?;
     }
-    Ok(RenewedTls::load(&config.api)?.map(|tls| Certificate {
-        expires_ms: tls.expires_ms(),
-        refusal: refusal(&tls.served().borrow().own.cert, host, UnixTime::now()),
+    Ok(RenewedTls::load(&config.api)?.map(|tls| {
+        let own = tls.served().borrow().own.clone();
+        let revocation = || Chain::of(&own.cert)?.revocation(&trusted);
+        Certificate {
+            expires_ms: tls.expires_ms(),
+            refusal: refusal(&own.cert, host, UnixTime::now()).or_else(revocation),
+        }
     }))
 }
 

@@ -15,7 +15,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::uri::Authority;
-use axum::http::{Method, StatusCode};
+use axum::http::{Method, StatusCode, Version};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use futures_util::future::BoxFuture;
@@ -260,9 +260,11 @@ async fn guard(State(any_host): State<bool>, request: Request, next: Next) -> Re
     let is_grpc = request.method() == Method::POST
         && headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
     let host = request.uri().authority().cloned().or_else(|| headers.get(HOST)?.as_bytes().try_into().ok());
+    // A probe of HTTP/1.0 names no host, but a browser always does.
+    let is_nameless = request.version() == Version::HTTP_10 && host.is_none() && !headers.contains_key(HOST);
     let why = if headers.contains_key(ORIGIN) {
         "The proxy refuses web pages: the request has an Origin header. Call it from a program.\n"
-    } else if any_host || is_grpc || host.as_ref().is_some_and(is_this_machine) {
+    } else if any_host || is_grpc || is_nameless || host.as_ref().is_some_and(is_this_machine) {
         return next.run(request).await;
     } else {
         "The request's Host is not this machine. Use localhost or 127.0.0.1, or start the proxy with --shared.\n"

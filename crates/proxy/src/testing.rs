@@ -252,7 +252,11 @@ impl Ledger for Memory {
     }
 
     async fn terms(&self) -> Result<Terms, String> {
-        Ok(Terms { rules: &WIDER_RULES, is_upgraded: self.chain.lock().unwrap().ledger.is_upgraded })
+        Ok(Terms {
+            rules: &WIDER_RULES,
+            is_upgraded: self.chain.lock().unwrap().ledger.is_upgraded,
+            is_private: false,
+        })
     }
 
     /// A test ledger cannot list its leaves, so a mirror that replays all blocks names their keys.

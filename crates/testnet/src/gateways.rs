@@ -13,7 +13,7 @@ impl Testnet {
     pub fn gateways(&self, dir: &Path) -> Vec<String> {
         let address = |(index, api)| match config(dir, index).and_then(|config| config.api.tls_cert) {
             Some(_) => format!("https://{api}"),
-            None => api,
+            None => format!("http://{api}"),
         };
         self.endpoints().into_iter().enumerate().map(address).collect()
     }

@@ -73,6 +73,36 @@ fn the_checksum_covers_what_the_cards_say_and_not_how_they_were_saved() {
 }
 
 #[test]
+fn a_stolen_key_stays_revoked_through_renewals_and_new_files_of_trust() {
+    let place = found();
+    let text = |name: &str| read_to_string(place.path(name)).unwrap();
+    let (first, key) = (text("a/tls.pem"), text("a/tls-key.pem"));
+    json(&place, "tls add --host 10.0.0.1 --out a");
+    let second = text("a/tls.pem");
+    assert_eq!(json(&place, "tls revoke a/tls.pem")["serials"].as_array().unwrap().len(), 2);
+    json(&place, "tls add --host 10.0.0.1 --out a");
+    assert_ne!(text("a/tls-key.pem"), key);
+    json(&place, "tls revoke b/tls.pem");
+    json(&place, "tls new --host other --ca other --out other");
+    for foreign in ["other/tls.pem", "ca.pem"] {
+        place.fail(&["tls", "revoke", "c/tls.pem", foreign], 1);
+    }
+
+    let admitted = || {
+        let trust = quorate_api::Authorities::parse(text("trust.pem").as_bytes()).unwrap();
+        [&first, &second, &text("b/tls.pem"), &text("a/tls.pem"), &text("c/tls.pem")]
+            .map(|pem| trust.check(&quorate_api::certificates(pem.as_bytes()).unwrap()[0], &[]).is_ok())
+    };
+    // The list comes in a card that an editor has indented. Then the file of trust alone has it.
+    let card = text("cards/a.toml").replace("-----BEGIN", &format!("{}  -----BEGIN", text("crl.pem")));
+    write(place.path("mailed.toml"), card.replace('\n', "\n    ")).unwrap();
+    for cards in ["mailed.toml", CARDS] {
+        json(&place, &format!("setup trust {cards}"));
+        assert_eq!(admitted(), [false, false, false, true, true]);
+    }
+}
+
+#[test]
 fn slips_are_refused_and_change_nothing() {
     let place = found();
     let both = ["ca.pem", "ca-key.pem"].map(|name| read_to_string(place.path(name)).unwrap());

@@ -210,7 +210,10 @@ fn commands_name_a_refused_certificate_and_take_a_renewed_one() {
         for (said, expected) in [
             (advice("QUORATE_TLS_TRUST", &[]), "--tls-trust FILE"),
             (advice("QUORATE_TLS_IDENTITY", &[]), "demands a client certificate"),
-            (advice("QUORATE_ENDPOINTS", &["-e", &api]), "fix: put https:// before the address"),
+            (
+                advice("QUORATE_ENDPOINTS", &["-e", &format!("http://{api}")]),
+                "fix: put https:// before the address",
+            ),
         ] {
             assert!(said.contains(expected), "{expected}: {said}");
         }
@@ -224,6 +227,22 @@ fn commands_name_a_refused_certificate_and_take_a_renewed_one() {
     std::fs::copy(place.path("new.pem"), place.path("old.pem")).unwrap();
     says(&place, "watch", "after");
     says(&place, "elect", "leads with new");
+}
+
+#[test]
+fn a_running_command_leaves_a_gateway_whose_certificate_is_revoked() {
+    let mut place = Place::new();
+    let api = set_up(&mut place, "localhost");
+    let _node = start_node(&place);
+    // With trusted certificates, this address means TLS.
+    let _watch = start(&place, "watch", place.command(&["-e", &api, "kv", "watch", "up", "--from", "1"]));
+    says(&place, "watch", "up");
+    place.succeed(&["tls", "revoke", "node/tls.pem"]);
+    let both = ["ca.pem", "crl.pem"].map(|name| std::fs::read(place.path(name)).unwrap());
+    std::fs::write(place.path("ca.pem"), both.concat()).unwrap();
+    let refused = place.fail(&["--timeout", "2s", "kv", "get", "up"], 7).to_string();
+    assert!(refused.contains("Revoked") && refused.contains("new key"), "{refused}");
+    says(&place, "watch", "Revoked");
 }
 
 #[test]

@@ -24,6 +24,9 @@ import (
 	"quorate/tests/compat/harness"
 )
 
+// repeat lets a copy fill an etcd whose revision has not been raised.
+const repeat = "--repeat-revisions"
+
 func connect(t *testing.T, address string, secure *tls.Config) *clientv3.Client {
 	t.Helper()
 	client, err := clientv3.New(clientv3.Config{
@@ -113,7 +116,9 @@ func TestKeysMoveInAndOutInTheirOrder(t *testing.T) {
 	equal(t, contents(t, connect(t, proxy, nil)), want)
 
 	to, fresh := plainEtcd(t)
-	out := Copy(t, proxy, to)
+	Refused(t, 4, "--bump-revision", proxy, to)
+	equal(t, contents(t, fresh), nil)
+	out := Copy(t, repeat, proxy, to)
 	equal(t, contents(t, fresh), want)
 	if in.BumpRevision != 0 || out.BumpRevision <= in.To.Revision || !out.ExactOrder {
 		t.Fatalf("the copies report %+v and %+v", in, out)
@@ -152,7 +157,7 @@ func TestAnEtcdIsAskedWhatFits(t *testing.T) {
 	}
 	Refused(t, 2, "the source is also the target", "--replace", from, strings.TrimPrefix(from, "http://"))
 	large, fresh := plainEtcd(t, "--max-request-bytes", fmt.Sprint(4<<20))
-	Copy(t, from, large)
+	Copy(t, repeat, from, large)
 	equal(t, contents(t, fresh), contents(t, old))
 }
 
@@ -162,11 +167,11 @@ func TestOthersAtTheTargetFailTheCopy(t *testing.T) {
 	to, fresh := plainEtcd(t)
 	lease := grant(t, old, 3600)
 	put(t, old, "a", marker, clientv3.WithLease(lease))
-	Refused(t, 4, "the target differs", from, Tripwire(t, to, marker, func() bool {
+	Refused(t, 4, "the target differs", repeat, from, Tripwire(t, to, marker, func() bool {
 		_, err := fresh.Put(t.Context(), "a", "other")
 		return err == nil
 	}))
-	Refused(t, 4, "lease did not last", "--replace", from, Tripwire(t, to, marker, func() bool {
+	Refused(t, 4, "lease did not last", repeat, "--replace", from, Tripwire(t, to, marker, func() bool {
 		_, err := fresh.Revoke(t.Context(), lease)
 		return err == nil
 	}))
@@ -197,7 +202,7 @@ func TestLeasesOutlastASlowCopyUnlessTheyExpireAtTheSource(t *testing.T) {
 	// Once the copy writes, its next request to the source waits for longer than the TTL.
 	writes := make(chan struct{})
 	slow := stall(t, from, writes, (ttl+3)*time.Second)
-	report := Copy(t, slow, Tripwire(t, to, marker, func() bool { close(writes); return true }))
+	report := Copy(t, repeat, slow, Tripwire(t, to, marker, func() bool { close(writes); return true }))
 	if report.Keys != 1 || report.Leases != 1 || report.EndedLeases != 1 {
 		t.Fatalf("the copy reports %+v", report)
 	}
@@ -295,9 +300,9 @@ func TestCertificatesAndPasswordsOnEachSide(t *testing.T) {
 			for pair := range slices.Chunk(changes, 2) {
 				options[pair[0]] = pair[1]
 			}
-			args := []string{address, plain, "--replace"}
+			args := []string{address, plain, "--replace", repeat}
 			if side == "to" {
-				args = []string{plain, address, "--replace"}
+				args = []string{plain, address, "--replace", repeat}
 			}
 			for name, value := range options {
 				if value != "" {
@@ -323,7 +328,7 @@ func TestCertificatesAndPasswordsOnEachSide(t *testing.T) {
 	}
 	// A password does no harm where none is needed.
 	empty, _ := plainEtcd(t)
-	if Copy(t, plain, empty, "--from-user", "root", "--from-password-file", wrong).DropsAccess {
+	if Copy(t, repeat, plain, empty, "--from-user", "root", "--from-password-file", wrong).DropsAccess {
 		t.Fatal("an open etcd has no rules of access to lose")
 	}
 }

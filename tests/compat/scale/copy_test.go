@@ -26,7 +26,7 @@ func copyInAndOut(t *testing.T, count int) (in, out float64) {
 	to, _ := move.Etcd(t, "http", t.TempDir())
 	timed := func(from, to string) float64 {
 		target, begun := connect(t, to), time.Now()
-		move.Copy(t, from, to)
+		move.Copy(t, "--repeat-revisions", "--loose-order", from, to)
 		seconds := time.Since(begun).Seconds()
 		all, err := target.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithCountOnly())
 		harness.Check(t, err)

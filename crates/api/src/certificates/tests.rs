@@ -31,6 +31,7 @@ fn certificates_are_read_as_people_save_them() {
         format!("\u{feff}{AUTHORITY}").into_bytes(),
         AUTHORITY.replace('\n', "\r\n").into_bytes(),
         format!("Subject: CN = ca\n{AUTHORITY}\n\n").into_bytes(),
+        AUTHORITY.lines().flat_map(|line| [" \t", line, " \n"]).collect::<String>().into_bytes(),
         utf16,
         plain[0].to_vec(),
     ];
@@ -47,18 +48,6 @@ fn a_file_without_a_certificate_is_refused_with_what_it_has() {
     assert_eq!(why(b""), "it has no certificate, only other text");
     assert!(why(&[0x30, 0x82, 1, 0, 2]).contains("binary file"));
     assert!(private_key(AUTHORITY.as_bytes()).unwrap_err().contains("no unencrypted private key"));
-}
-
-#[test]
-fn each_kind_of_block_but_certificates_is_named() {
-    let block = |label: &str| format!("-----BEGIN {label}-----\r\nAAAA\r\n-----END {label}-----\r\n");
-    assert!(skipped_blocks(format!("a comment\n{}", block("CERTIFICATE").repeat(2)).as_bytes()).is_empty());
-    let text = ["CERTIFICATE", "X509 CRL", "TRUSTED CERTIFICATE", "X509 CRL"].map(block).concat();
-    let wide: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let joined = text.replace("\r\n-----BEGIN", "-----BEGIN").into_bytes();
-    for file in [text.as_bytes().to_vec(), wide, joined, [&b"caf\xe9\n"[..], text.as_bytes()].concat()] {
-        assert_eq!(skipped_blocks(&file), ["TRUSTED CERTIFICATE", "X509 CRL"]);
-    }
 }
 
 #[test]

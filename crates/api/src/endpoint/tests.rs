@@ -28,3 +28,16 @@ fn malformed_certificates_are_refused_at_once() {
     let tls = Tls { trusted: Some(b"nothing".to_vec()), identity: Some(b"nothing".to_vec()), known: None };
     assert!(matches!(endpoint("https://a:1", &tls), Err(EndpointError::Tls(..))));
 }
+
+#[test]
+fn with_any_certificate_only_http_is_plain() {
+    let (file, none) = (Some(Vec::new()), Tls::default);
+    for tls in [
+        Tls { trusted: file.clone(), ..none() },
+        Tls { identity: file.clone(), ..none() },
+        Tls { known: file, ..none() },
+    ] {
+        let urls = ["a:1", "a", "::1", "http://a:1"].map(|address| tls.url(address));
+        assert_eq!(urls, ["https://a:1", "https://a:7238", "https://[::1]:7238", "http://a:1"]);
+    }
+}

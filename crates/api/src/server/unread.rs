@@ -1,24 +1,21 @@
-//! Reads the rest of a short request that the server has answered early, such as with 401.
+//! Reads the rest of a request of HTTP/2 that the server has answered early, such as with 401.
 //!
 //! Otherwise HTTP/2 resets the request's stream, and some clients, curl 7.88 among them, then drop the answer.
 
+use super::closing::{DISCARD_BYTES, DISCARD_TIME, Grace};
 use axum::Router;
 use axum::body::{Body, Bytes};
+use axum::http::header::CONTENT_TYPE;
 use axum::http::{Request, Version};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 use tonic::codegen::{Service, StdError};
-
-/// The server reads on only if the request has announced at most so many more bytes, and only for so long.
-const MAX_BYTES: u64 = 64 * 1_024;
-const TIME_LIMIT: Duration = Duration::from_secs(1);
 
 /// Serves these routes.
 #[derive(Clone)]
-pub(super) struct ReadingOn(pub(super) Router);
+pub(super) struct ReadingOn(pub(super) Router, pub(super) Grace);
 
 impl<B: HttpBody<Data = Bytes, Error: Into<StdError>> + Send + 'static> Service<Request<B>> for ReadingOn {
     type Response = <Router as Service<Request<Body>>>::Response;
@@ -29,12 +26,18 @@ impl<B: HttpBody<Data = Bytes, Error: Into<StdError>> + Send + 'static> Service<
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        let is_short =
-            request.body().size_hint().upper().is_some_and(|bytes| (1..=MAX_BYTES).contains(&bytes));
-        match is_short && request.version() == Version::HTTP_2 {
-            true => self.0.call(request.map(|body| ReadOn(Body::new(body)))),
-            false => self.0.call(request),
+    fn call(&mut self, mut request: Request<B>) -> Self::Future {
+        if request.version() != Version::HTTP_2 {
+            self.1.begin_call();
+            request.extensions_mut().insert(self.1.clone());
+            return self.0.call(request);
+        }
+        // A stream of gRPC need never end, and its clients expect the reset.
+        let kind = request.headers().get(CONTENT_TYPE);
+        let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+        match is_grpc && request.body().size_hint().upper().is_none() {
+            true => self.0.call(request),
+            false => self.0.call(request.map(|body| ReadOn(Body::new(body)))),
         }
     }
 }
@@ -70,9 +73,14 @@ impl Drop for ReadOn {
         };
         let mut rest = std::mem::take(&mut self.0);
         let read = async move {
-            while let Some(Ok(_)) = poll_fn(|context| Pin::new(&mut rest).poll_frame(context)).await {}
+            let mut bytes = 0;
+            while bytes < DISCARD_BYTES
+                && let Some(Ok(frame)) = poll_fn(|context| Pin::new(&mut rest).poll_frame(context)).await
+            {
+                bytes += frame.data_ref().map_or(0, Bytes::len);
+            }
         };
-        runtime.spawn(async { tokio::time::timeout(TIME_LIMIT, read).await });
+        runtime.spawn(async { tokio::time::timeout(DISCARD_TIME, read).await });
     }
 }
 
@@ -90,7 +98,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_early_answer_does_not_reset_a_short_request() {
+    async fn an_early_answer_does_not_reset_a_request() {
         let (mut client, server) = duplex(1 << 16);
         tokio::spawn(serve(
             Box::new(server),
@@ -98,8 +106,8 @@ mod tests {
             Limits::MODEST,
             Box::pin(std::future::pending()),
         ));
-        // POST / with a `content-length` of 2.
-        let request = frame(HEADERS, 4, 1, &[0x83, 0x86, 0x84, 0x0f, 0x0d, 1, b'2']);
+        // POST /, of a length that is not announced.
+        let request = frame(HEADERS, 4, 1, &[0x83, 0x86, 0x84]);
         client
             .write_all(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", &frame(4, 0, 0, &[])[..], &request].concat())
             .await
@@ -111,7 +119,7 @@ mod tests {
             match head[3] {
                 HEADERS => {
                     // The paused clock moves only once the server has nothing left to do.
-                    tokio::time::sleep(super::TIME_LIMIT / 2).await;
+                    tokio::time::sleep(super::DISCARD_TIME / 2).await;
                     client
                         .write_all(&[frame(0, 1, 1, b"{}"), frame(PING, 0, 0, &[0; 8])].concat())
                         .await

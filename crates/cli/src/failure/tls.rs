@@ -42,6 +42,10 @@ fn fix(fault: LinkFault) -> Option<&'static str> {
              quorate tls add"
         }
         LinkFault::Expired => "renew the certificate on the node's machine: quorate tls add",
+        LinkFault::Revoked => {
+            "use another gateway, until this one has a new key and certificate: quorate tls add"
+        }
+        LinkFault::IdentityRevoked => "get a new key and certificate for --tls-identity: quorate tls add",
         LinkFault::NotYetValid => "check the clock of this machine, and the dates of the node's certificate",
         LinkFault::Authority => "create a certificate for the node: quorate tls new",
         LinkFault::IdentityExpired => "renew the certificate in the file that --tls-identity names",
@@ -51,7 +55,7 @@ fn fix(fault: LinkFault) -> Option<&'static str> {
         LinkFault::NeedsTls => {
             "put https:// before the address (--endpoint URL), and name its authority: --tls-trust FILE"
         }
-        LinkFault::NoTls => "begin the address with http://: --endpoint URL",
+        LinkFault::NoTls => "to do without TLS, begin the address with http://: --endpoint URL",
         _ => return None,
     })
 }

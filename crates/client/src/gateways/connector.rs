@@ -4,6 +4,7 @@
 use super::first_bytes::{FirstBytes, Refusal};
 use super::lookup::LastLookup;
 use super::opening::{Opening, Reach, Step};
+use super::revocable::Revocable;
 use crate::link::NO_ANSWER;
 use hyper_util::rt::TokioIo;
 use quorate_api::{Tls, TlsFiles};
@@ -14,10 +15,13 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::lookup_host;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::ClientConfig;
-use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
+use tokio_rustls::rustls::{self, ClientConfig};
 use tonic::codegen::http::Uri;
 use tonic::codegen::{BoxFuture, Service, StdError};
+
+/// How often an open connection looks for new revocation lists.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What the connections to all gateways of a client share.
 #[derive(Debug, Default)]
@@ -38,7 +42,7 @@ impl Dialer {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn tls(&self) -> Tls {
+    pub(crate) fn tls(&self) -> Tls {
         self.loaded().0.clone()
     }
 
@@ -49,9 +53,33 @@ impl Dialer {
         if let Some(config) = loaded.1.clone().filter(|_| tls == loaded.0) {
             return Ok(config);
         }
+        // New settings have no sessions to resume, in which a gateway would show no certificate.
         let config = Arc::new(tls.client_config()?);
         *loaded = (tls, Some(config.clone()));
         Ok(config)
+    }
+
+    /// Resolves once the files revoke `presented`, the certificates that a gateway has shown under `config`.
+    async fn revocation(
+        self: Arc<Self>,
+        mut config: Arc<ClientConfig>,
+        presented: Vec<CertificateDer<'static>>,
+    ) -> rustls::Error {
+        let has_files = self.files.trusted.is_some() || self.files.known.is_some();
+        let Some((own, issuers)) = presented.split_first().filter(|_| has_files) else {
+            return std::future::pending().await;
+        };
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let dialer = self.clone();
+            let Ok(Ok(now)) = tokio::task::spawn_blocking(move || dialer.config()).await else { continue };
+            if !Arc::ptr_eq(&now, &config)
+                && let Ok(Err(error)) = self.tls().authorities().map(|all| all.check(own, issuers))
+            {
+                return error;
+            }
+            config = now;
+        }
     }
 }
 
@@ -93,13 +121,15 @@ impl Connector {
             return Ok(Box::new(tcp));
         }
         reached(Step::Tls);
-        let config = tokio::task::spawn_blocking(move || dialer.config()).await??;
-        let shake = TlsConnector::from(config).connect(ServerName::try_from(host.to_owned())?, tcp);
+        let reader = dialer.clone();
+        let config = tokio::task::spawn_blocking(move || reader.config()).await??;
+        let shake = TlsConnector::from(config.clone()).connect(ServerName::try_from(host.to_owned())?, tcp);
         let tls = shake.await.map_err(unanswered)?;
         if tls.get_ref().1.alpn_protocol() != Some(b"h2") {
             return Err("the server does not offer HTTP/2, which gRPC needs".into());
         }
-        Ok(Box::new(tls))
+        let presented = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        Ok(Box::new(Revocable::until(tls, Box::pin(dialer.revocation(config, presented)))))
     }
 }
 

@@ -2,11 +2,12 @@
 //! warns the operator before a certificate expires.
 
 use crate::api::chain::{Chain, authorities_expiry_ms};
-use crate::api::tls_setup::{Served, Versions, read_authorities, read_certificates, read_own};
+use crate::api::tls_setup::{Served, Versions, read_authorities, read_own};
 use crate::config::{ApiSection, FileConfig};
 use crate::error::TlsError;
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
+use quorate_api::Authorities;
 use quorate_proof::genesis_file::time_text;
 use quorate_system::wall_ms;
 use quorate_types::LedgerTime;
@@ -64,7 +65,7 @@ impl RenewedTls {
     ) -> Result<Arc<Self>, TlsError> {
         let own = read_own(&certificate, &key)?;
         let expires_ms = AtomicU64::new(Chain::of(&own.cert).map_or(u64::MAX, |chain| chain.expires_ms()));
-        let served = Served::new(own, clients.as_deref().map(read_certificates).transpose()?, versions)?;
+        let served = Served::new(own, clients.as_deref().map(read_authorities).transpose()?, versions)?;
         Ok(Arc::new(Self {
             certificate,
             key,
@@ -102,15 +103,14 @@ impl RenewedTls {
         Ok(())
     }
 
-    /// Accepts the clients of the authorities that are in the file `clients` now. Returns the labels of its
-    /// other PEM blocks.
-    fn renew_clients(&self, clients: &Path) -> Result<Vec<String>, TlsError> {
+    /// Accepts the clients of the authorities that are in the file `clients` now, unless they are revoked there.
+    fn renew_clients(&self, clients: &Path) -> Result<(), TlsError> {
         let served = self.served.borrow().clone();
-        let (authorities, skipped) = read_authorities(clients)?;
+        let authorities = read_authorities(clients)?;
         if served.authorities.as_ref() != Some(&authorities) {
             self.served.send_replace(Served::new(served.own, Some(authorities), self.versions)?);
         }
-        Ok(skipped)
+        Ok(())
     }
 }
 
@@ -125,8 +125,6 @@ enum Note {
     Ignored(String),
     /// Clients refuse the certificate that the node serves, for this reason.
     Refused(String),
-    /// TLS skips the PEM blocks with these labels, so a revocation list only seems to shut a client out.
-    Skipped(Vec<String>),
 }
 
 impl Note {
@@ -149,12 +147,6 @@ impl Note {
                 event = "certificate_refused",
                 why,
                 "clients refuse {file}: {why}; to create a certificate that they accept, run: quorate tls add"
-            ),
-            Self::Skipped(labels) => tracing::warn!(
-                event = "pem_skipped",
-                "{file}: the {server} uses only certificates, and ignores the blocks {labels:?}. It knows no \
-                 revocation lists: to shut a client out, replace the authority, or on a proxy remove the \
-                 client from --users"
             ),
         }
     }
@@ -219,14 +211,14 @@ impl Watcher {
     /// Treats each file on its own, so that a bad certificate cannot keep a removed authority in
     /// force.
     fn renew(&self, host: Option<&str>, now_ms: u64) -> Vec<(PathBuf, Note)> {
-        let (mut notes, mut dates, mut trusted) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut notes, mut dates, mut trusted) = (Vec::new(), Vec::new(), Authorities::default());
         let ignored = |file: &PathBuf, why: &dyn ToString| (file.clone(), Note::Ignored(why.to_string()));
         if let Some(file) = &self.gateways_trust {
-            match read_certificates(file) {
+            match read_authorities(file) {
                 Ok(authorities) => trusted = authorities,
                 Err(error) => notes.push(ignored(file, &error)),
             }
-            dates.push((file, authorities_expiry_ms(&trusted)));
+            dates.push((file, authorities_expiry_ms(trusted.certificates())));
         }
         if let Some((file, key)) = &self.gateways_cert {
             match read_own(file, key) {
@@ -236,13 +228,12 @@ impl Watcher {
         }
         if let Some(tls) = &self.tls {
             if let Some(file) = &tls.clients {
-                match tls.renew_clients(file) {
-                    Ok(labels) if labels.is_empty() => {}
-                    Ok(labels) => notes.push((file.clone(), Note::Skipped(labels))),
-                    Err(error) => notes.push(ignored(file, &error)),
-                }
-                dates
-                    .push((file, tls.served.borrow().authorities.as_deref().and_then(authorities_expiry_ms)));
+                notes.extend(tls.renew_clients(file).err().map(|error| ignored(file, &error)));
+                let served = tls.served.borrow();
+                dates.push((
+                    file,
+                    served.authorities.as_ref().and_then(|all| authorities_expiry_ms(all.certificates())),
+                ));
             }
             let file = &tls.certificate;
             let objection = |new: &Chain, old: &Chain| match self.is_member {
@@ -251,7 +242,9 @@ impl Watcher {
             };
             notes.extend(tls.renew_own(objection).err().map(|why| ignored(file, &why)));
             let chain = Chain::of(&tls.served.borrow().own.cert);
-            let refusal = chain.as_ref().and_then(|chain| chain.refusal(host, now_ms));
+            let refusal = chain
+                .as_ref()
+                .and_then(|chain| chain.refusal(host, now_ms).or_else(|| chain.revocation(&trusted)));
             notes.extend(refusal.map(|why| (file.clone(), Note::Refused(why))));
             dates.push((file, chain.map(|chain| chain.expires_ms())));
             let first = dates.iter().filter_map(|(_, ms)| *ms).min();

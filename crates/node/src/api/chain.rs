@@ -1,7 +1,7 @@
 //! Reads the dates, names and issuers in certificate files, and decides whether a renewed
 //! certificate may replace the one that a node serves.
 
-use quorate_api::{certificates, refusal};
+use quorate_api::{Authorities, certificates, refusal};
 use quorate_proof::genesis_file::time_text;
 use quorate_types::LedgerTime;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -95,6 +95,12 @@ impl Chain {
         self.out_of_date(now_ms).or_else(|| refusal(&all, host, now))
     }
 
+    /// Says so if a list of `authorities` revokes this chain.
+    pub(crate) fn revocation(&self, authorities: &Authorities) -> Option<String> {
+        let is_revoked = self.0.iter().any(|link| authorities.check(&link.der, &[]).is_err());
+        is_revoked.then(|| "a list in peer.gateways-trust revokes it".to_owned())
+    }
+
     fn out_of_date(&self, now_ms: u64) -> Option<String> {
         self.0.iter().enumerate().find_map(|(at, link)| {
             let whose = if at == 0 { "it" } else { "the certificate of an issuer" };
@@ -118,17 +124,18 @@ impl Chain {
         &self,
         old: &Self,
         host: Option<&str>,
-        authorities: &[CertificateDer<'_>],
+        authorities: &Authorities,
         now_ms: u64,
     ) -> Option<String> {
         // A certificate that Quorate's clients refuse is hardly worth keeping. But some others
         // accept it as long as its dates are right.
-        if old.refusal(None, now_ms).is_some() {
+        if old.refusal(None, now_ms).or_else(|| old.revocation(authorities)).is_some() {
             return self.lost_validity(old, now_ms);
         }
         self.refusal(None, now_ms)
+            .or_else(|| self.revocation(authorities))
             .or_else(|| self.lost_host(old, host))
-            .or_else(|| self.lost_issuer(old, authorities))
+            .or_else(|| self.lost_issuer(old, authorities.certificates()))
     }
 
     /// Says why this chain is not valid at `now_ms`, if `old` is.

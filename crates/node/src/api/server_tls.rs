@@ -31,7 +31,7 @@ impl ServerTls {
     }
 
     /// Runs the handshake, for at most 5 s. The connection fails once the client's certificate has
-    /// expired, or its authority has left the file. `refused` hears why a client was refused, in the
+    /// expired or is revoked, or its authority has left the file. `refused` hears why a client was refused, in the
     /// handshake or later.
     pub fn accept(
         &self,

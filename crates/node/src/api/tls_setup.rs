@@ -1,13 +1,12 @@
 //! Makes the settings of a TLS server from the files that the configuration names.
 
 use crate::error::TlsError;
-use quorate_api::{certificates, private_key, skipped_blocks, usable};
+use quorate_api::{Authorities, certificates, private_key, usable};
+use rustls::SupportedProtocolVersion;
 use rustls::crypto::ring::default_provider;
-use rustls::pki_types::CertificateDer;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{RootCertStore, SupportedProtocolVersion};
 use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
@@ -22,7 +21,7 @@ pub(crate) struct Served {
     /// The node's certificate, any issuer certificates in the same file, and the key.
     pub(crate) own: Arc<CertifiedKey>,
     /// The contents of `api.tls-clients`, if that is set.
-    pub(crate) authorities: Option<Vec<CertificateDer<'static>>>,
+    pub(crate) authorities: Option<Authorities>,
     /// Checks a client's certificate against `authorities`.
     pub(crate) clients: Option<Arc<dyn ClientCertVerifier>>,
 }
@@ -36,18 +35,13 @@ fn read<T>(path: &Path, parse: impl Fn(&[u8]) -> Result<T, String>) -> Result<T,
     file.and_then(|file| parse(&file)).map_err(|why| TlsError::File(path.to_owned(), why))
 }
 
-pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    read(path, certificates)
-}
-
-/// Like [`read_certificates`], but also returns the labels of the file's other PEM blocks.
-pub(crate) fn read_authorities(path: &Path) -> Result<(Vec<CertificateDer<'static>>, Vec<String>), TlsError> {
-    read(path, |file| Ok((certificates(file)?, skipped_blocks(file))))
+pub(crate) fn read_authorities(path: &Path) -> Result<Authorities, TlsError> {
+    read(path, Authorities::parse)
 }
 
 /// Reads a certificate and its key, and checks that they belong together.
 pub(crate) fn read_own(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
-    let (key, chain) = (read(key, private_key)?, read_certificates(certificate)?);
+    let (key, chain) = (read(key, private_key)?, read(certificate, certificates)?);
     usable(&chain[0]).map_err(refused)?;
     CertifiedKey::from_der(chain, key, &default_provider()).map(Arc::new).map_err(refused)
 }
@@ -55,10 +49,10 @@ pub(crate) fn read_own(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKe
 impl Served {
     pub(crate) fn new(
         own: Arc<CertifiedKey>,
-        authorities: Option<Vec<CertificateDer<'static>>>,
+        authorities: Option<Authorities>,
         versions: Versions,
     ) -> Result<Self, TlsError> {
-        let clients = authorities.as_deref().map(verifier).transpose()?;
+        let clients = authorities.as_ref().map(Authorities::client_verifier).transpose().map_err(refused)?;
         let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(default_provider()))
             .with_protocol_versions(versions)
             .map_err(refused)?
@@ -66,20 +60,10 @@ impl Served {
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         if clients.is_some() {
-            // A client that resumes a session shows no certificate, so an expired one would do.
+            // A client that resumes a session shows no certificate, so an expired or revoked one would do.
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         }
         Ok(Self { acceptor: TlsAcceptor::from(Arc::new(config)), own, authorities, clients })
     }
-}
-
-fn verifier(authorities: &[CertificateDer<'static>]) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-    let mut roots = RootCertStore::empty();
-    for authority in authorities {
-        roots.add(authority.clone()).map_err(refused)?;
-    }
-    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::new(default_provider()))
-        .build()
-        .map_err(refused)
 }

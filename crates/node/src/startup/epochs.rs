@@ -14,15 +14,12 @@ use crate::startup::identity::{Keys, LocalMember};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use quorate_api::v1::ledger_client::LedgerClient;
-use quorate_api::{Tls, TlsFiles, causes, endpoint, handover_from, v1};
+use quorate_api::{Authorities, Tls, TlsFiles, causes, certificates, endpoint, handover_from, v1};
 use quorate_proof::TrustRoot;
 use quorate_storage::state::is_damage;
 use quorate_storage::{DataDirectory, Handovers, RealDisk};
 use quorate_types::{Handover, MemberSet, Seq};
-use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::pki_types::UnixTime;
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -55,7 +52,10 @@ pub fn gateways(config: &FileConfig, trust: &TrustRoot) -> Vec<String> {
 /// Like [`gateways`], but takes the members' addresses from `seats`.
 fn gateways_of(config: &FileConfig, trust: &TrustRoot, seats: &MemberSet) -> Vec<String> {
     if !config.peer.gateways.is_empty() {
-        return config.peer.gateways.clone();
+        // The setting decides the scheme, so that an unusable file never makes a connection plain.
+        let tls = Tls { trusted: config.peer.gateways_trust.as_ref().map(|_| Vec::new()), ..Tls::default() };
+        let url = |address: &String| if tls.trusted.is_some() { tls.url(address) } else { address.clone() };
+        return config.peer.gateways.iter().map(url).collect();
     }
     let later = seats.seats.iter().map(|seat| &seat.api);
     let first = trust.genesis().members.iter().map(|member| &member.api);
@@ -89,14 +89,9 @@ pub(super) fn tls(config: &FileConfig) -> Tls {
 /// reason. The prediction assumes that the gateways have the same `api.tls-clients` setting as this
 /// node. Returns `None` if the certificate is acceptable or `api.tls-clients` is not set.
 fn refusal(config: &FileConfig) -> Option<String> {
-    let read = |path: &PathBuf| -> Option<Vec<CertificateDer<'static>>> {
-        CertificateDer::pem_file_iter(path).ok()?.collect::<Result<_, _>>().ok()
-    };
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(read(config.api.tls_clients.as_ref()?)?);
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
-    let chain = read(config.shown_certificate()?.0)?;
+    let clients = std::fs::read(config.api.tls_clients.as_ref()?).ok()?;
+    let verifier = Authorities::parse(&clients).ok()?.client_verifier().ok()?;
+    let chain = certificates(&std::fs::read(config.shown_certificate()?.0).ok()?).ok()?;
     let (own, intermediates) = chain.split_first()?;
     verifier.verify_client_cert(own, intermediates, UnixTime::now()).err().map(|error| error.to_string())
 }

@@ -53,8 +53,12 @@ pub type Progress<'a> = &'a dyn Fn(Stage, u64, u64);
 pub struct Options {
     /// Deletes what the target has, instead of refusing it.
     pub replace: bool,
-    /// Keeps the exact order of creation, however long that takes.
-    pub exact_order: bool,
+    /// Lets keys without a lease share creation revisions at an etcd, if their exact order would take long.
+    pub loose_order: bool,
+    /// Copies a source that demands a password or a certificate even into a ledger that anybody can read.
+    pub public: bool,
+    /// Copies even into an etcd whose revisions repeat those of the source.
+    pub repeat_revisions: bool,
 }
 
 /// What a copy would do, or has done.
@@ -92,6 +96,7 @@ pub struct Plan {
     target: Target,
     misfits: Vec<Misfit>,
     is_order_exact: bool,
+    may_repeat_revisions: bool,
 }
 
 impl Plan {
@@ -110,6 +115,9 @@ impl Plan {
     ) -> LocalBoxFuture<'_, Result<Self, Error>> {
         Box::pin(async move {
             let target = Target::inspect(to, &from, options.replace).await?;
+            if !options.public {
+                target.keeps_secrets_of(&from)?;
+            }
             let source = Source::read(from, spool, progress).await?;
             // Most likely the two addresses are swapped.
             if source.spool.len() == 0 && target.keys > 0 {
@@ -117,14 +125,29 @@ impl Plan {
             }
             let misfits = target.misfits(&source).await?;
             let is_order_exact =
-                options.exact_order || target.server.limits.is_some() || writing::is_quick(&source.spool);
-            Ok(Self { source, target, misfits, is_order_exact })
+                !options.loose_order || target.server.limits.is_some() || writing::is_quick(&source.spool);
+            Ok(Self {
+                source,
+                target,
+                misfits,
+                is_order_exact,
+                may_repeat_revisions: options.repeat_revisions,
+            })
         })
     }
 
     /// What the target cannot take.
     pub fn misfits(&self) -> &[Misfit] {
         &self.misfits
+    }
+
+    /// Checks that no client can take a revision of the target for one of the source.
+    ///
+    /// # Errors
+    /// If the target needs [`Summary::bump_revision`], and the options do not waive that.
+    pub fn check_revisions(&self) -> Result<(), Error> {
+        let bump = self.summary().bump_revision.filter(|_| !self.may_repeat_revisions);
+        bump.map_or(Ok(()), |bump| Err(Error::RepeatsRevisions(bump)))
     }
 
     /// What the copy would do.
@@ -158,6 +181,7 @@ impl Plan {
             if !self.misfits.is_empty() {
                 return Err(Error::Unfit);
             }
+            self.check_revisions()?;
             let (source, to) = (&self.source, &self.target.server);
             source.poll().await?;
             let renewals = Renewals::default();

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor};
+use quorate_api::server::Grace;
 use quorate_client::relay::Encoded;
 use serde_json::{Value, json};
 use tonic::metadata::MetadataMap;
@@ -108,6 +109,12 @@ async fn answer(State(gateway): State<Gateway>, Path(path): Path<String>, reques
         Ok(found) => found,
         Err(error) => return failure(&error, false),
     };
+    // A client that has given up must not get a lock later.
+    if let Some(grace) =
+        request.extensions().get::<Grace>().filter(|_| matches!(method.name(), "Lock" | "Campaign"))
+    {
+        grace.waive();
+    }
     let streams = method.is_server_streaming();
     gateway.call(path, method, request).await.unwrap_or_else(|error| failure(&error, streams))
 }

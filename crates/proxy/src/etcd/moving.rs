@@ -56,6 +56,9 @@ pub(super) struct Limits {
     pub(super) scope_from: Vec<u8>,
     #[prost(bytes = "vec", optional, tag = "10")]
     pub(super) scope_to: Option<Vec<u8>>,
+    /// Whether only registered clients may read the ledger. A proxy of 0.4.0 does not say.
+    #[prost(bool, optional, tag = "11")]
+    pub(super) is_private: Option<bool>,
 }
 
 /// Raises the revision of an empty `coord`, and compacts to it. The answer is empty.
@@ -109,6 +112,7 @@ async fn limits(store: Store) -> Result<Limits, Status> {
         bundle_bytes: store.max_request_bytes() as u64,
         scope_from,
         scope_to,
+        is_private: Some(store.is_private().await.map_err(status)?),
     })
 }
 

@@ -8,7 +8,8 @@ use quorate_client::{Blocks, Client, ClientError, Denial, Outcome, SignFault, tr
 use quorate_types::coord::{APP, Code, ENTRY, HEAD_KEY, Head, Output, max_payload};
 use quorate_types::roles::{KeyRange, Rights, RoleKey};
 use quorate_types::{
-    ErrorCode, Seq, SignedTransaction, StateKey, Transaction, TransactionId, TransactionResult, raise, rules,
+    ErrorCode, RegistryMode, Seq, SignedTransaction, StateKey, Transaction, TransactionId, TransactionResult,
+    raise, rules,
 };
 use std::time::Duration;
 
@@ -77,9 +78,16 @@ impl Ledger for Client {
 
     async fn terms(&self) -> Result<Terms, String> {
         let upgrade = RoleKey::Upgrade(APP).to_bytes();
-        let keys = [StateKey::Of("", &upgrade[1..]), StateKey::RulesVersion(raise::LEDGER)];
+        let keys =
+            [StateKey::Of("", &upgrade[1..]), StateKey::RulesVersion(raise::LEDGER), StateKey::Registry];
         let read = self.read_current(&keys).await.map_err(|error| error.to_string())?;
-        Ok(Terms { rules: rules_in(read.leaf(1)).coord, is_upgraded: read.leaf(0).is_some() })
+        let first = Some(self.trust().genesis().registry);
+        let registry = read.leaf(2).map_or(first, |leaf| RegistryMode::from_byte(*leaf.first()?));
+        Ok(Terms {
+            rules: rules_in(read.leaf(1)).coord,
+            is_upgraded: read.leaf(0).is_some(),
+            is_private: registry == Some(RegistryMode::Private),
+        })
     }
 
     async fn download(&self, not_before: u64) -> Result<State, String> {

@@ -37,6 +37,8 @@ pub(crate) struct Terms {
     pub(crate) rules: &'static CoordRules,
     /// Whether operators have upgraded `coord`.
     pub(crate) is_upgraded: bool,
+    /// Whether only registered clients may read. This alone can change in both directions.
+    pub(crate) is_private: bool,
 }
 
 /// A block, and the head of `coord` after it.

@@ -70,7 +70,7 @@ impl Store {
     /// # Errors
     /// If no quorum answers.
     pub async fn limits(&self) -> Result<Limits, Error> {
-        let Terms { rules, is_upgraded } = self.shared.terms.current().await?;
+        let Terms { rules, is_upgraded, .. } = self.shared.terms.current().await?;
         Ok(Limits {
             is_upgraded,
             max_key_bytes: rules.max_key_bytes,
@@ -80,6 +80,12 @@ impl Store {
             max_ttl_s: *rules.ttl_s.end(),
             max_revision: rules.max_advance,
         })
+    }
+
+    /// Whether only registered clients may read the ledger now.
+    pub(crate) async fn is_private(&self) -> Result<bool, Error> {
+        let terms = timeout(REQUEST_TIMEOUT, (self.shared.terms.ask)()).await;
+        terms.ok().and_then(Result::ok).map(|terms| terms.is_private).ok_or(Error::NoQuorum)
     }
 
     /// The maximum length of a value, once `coord` is upgraded.

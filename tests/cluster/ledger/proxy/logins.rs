@@ -7,9 +7,8 @@ use axum::extract::Request;
 use quorate_proxy::{Health, Options, Store, Users, UsersFile, consul, etcd, http, kubernetes, receipts};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::Write;
-use support::harness::{Place, until, words};
+use std::fs::{read, write};
+use support::harness::{Place, words};
 use tower_service::Service;
 
 /// The paths of `router`, which axum shows only in this form.
@@ -91,26 +90,43 @@ async fn only_the_routes_in_the_manual_answer_without_a_password() {
 }
 
 #[test]
-fn operators_hear_that_roles_and_revocation_lists_do_not_move() {
+fn a_copy_honours_revocation_lists_and_publishes_nothing_that_was_guarded() {
     let (place, other) = (Place::new(), Place::new());
-    let (net, empty) = (place.testnet(&ONE_REPLICA), other.testnet(&ONE_REPLICA));
-    std::fs::write(net.dir().join("password"), "a long secret").unwrap();
-    net.succeed(&words("password set root --users users.toml --from password"));
-    net.succeed(&words("tls new --host 127.0.0.1 --out proxy"));
-    let mut authority = File::options().append(true).open(net.dir().join("ca.pem")).unwrap();
-    authority.write_all(b"\n-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n").unwrap();
+    let (net, empty) =
+        (place.testnet(&[&ONE_REPLICA[..], &["--private"]].concat()), other.testnet(&ONE_REPLICA));
+    let file = |name: &str| net.dir().join(name);
+    let trusting =
+        |name: &str| write(file(name), ["ca.pem", "crl.pem"].map(|one| read(file(one)).unwrap()).concat());
+    write(file("password"), "a long secret").unwrap();
+    for line in [
+        "password set root --users users.toml --from password",
+        "tls new --host 127.0.0.1 --out proxy",
+        "tls add --host left --out left",
+        "tls revoke left/tls.pem",
+    ] {
+        net.succeed(&words(line));
+    }
+    trusting("clients.pem").unwrap();
 
     let mut command = net.command(&words("-o json proxy --etcd 127.0.0.1:0 --users users.toml"));
-    command.args(words("--tls-cert proxy/tls.pem --tls-key proxy/tls-key.pem --tls-clients ca.pem"));
-    let (_source, ports) = start_and_read(command.stderr(File::create(place.path("log")).unwrap()));
-    until("the proxy warns", || std::fs::read_to_string(place.path("log")).unwrap().contains("X509 CRL"));
-
+    command.args(words("--tls-cert proxy/tls.pem --tls-key proxy/tls-key.pem --tls-clients clients.pem"));
+    let (_source, ports) = start_and_read(&mut command);
     let (ports, target) = (serde_json::from_str::<Value>(&ports).unwrap(), Proxy::start(&empty, ""));
     let (from, to) = (ports["etcd"].as_str().unwrap(), &target.etcd);
-    let checked = net.run(&words(&format!(
-        "--timeout 60s etcd copy --check {from} {to} --from-user root --from-password-file password \
-         --from-cacert ca.pem --from-cert proxy/tls.pem --from-key proxy/tls-key.pem"
-    )));
-    let said = String::from_utf8_lossy(&checked.stderr);
-    assert!(checked.status.success() && said.contains("roles and revocation lists are not copied"), "{said}");
+    let copy = |own: &str, options: &str, exit, expected: &str| {
+        let done = net.run(&words(&format!(
+            "--timeout 60s etcd copy {from} {to} --from-user root --from-password-file password \
+             --from-cacert clients.pem --from-cert {own}/tls.pem --from-key {own}/tls-key.pem {options}"
+        )));
+        let said = String::from_utf8_lossy(&done.stderr);
+        assert!(done.status.code() == Some(exit) && said.contains(expected), "{own} {options}: {said}");
+    };
+    copy("left", "--check", 8, "client certificate");
+    copy("proxy", "--replace", 4, "operator set --private");
+    copy("proxy", "--check --public", 0, "users and roles are not copied");
+    empty.succeed(&words("operator set --private"));
+    copy("proxy", "--check", 0, "users and roles are not copied");
+    net.succeed(&words("tls revoke proxy/tls.pem"));
+    trusting("clients.pem").unwrap();
+    copy("proxy", "--check", 8, "Revoked");
 }

@@ -40,6 +40,18 @@ fn an_address_that_others_can_reach_needs_shared() {
 }
 
 #[test]
+fn secrets_need_a_guarded_port() {
+    let place = Place::new();
+    for (options, what) in [
+        ("--etcd 0.0.0.0:0 --shared --users users.toml", "--users needs TLS"),
+        ("--http 127.0.0.1:0 --open reader.pem", "--open needs"),
+    ] {
+        let error = place.fail(&words(&format!("proxy {options}")), 2);
+        assert!(error["what"].as_str().unwrap().starts_with(what), "{error}");
+    }
+}
+
+#[test]
 fn a_ledger_without_coord_gets_the_command_that_adds_it() {
     let place = Place::new();
     let net = place.new_testnet(&["--first-rules"]);

@@ -2,11 +2,12 @@
 
 use super::genesis::{member_of, public_key};
 use super::key::MemberFile;
+use super::tls::{LIST, pem};
 use crate::failure::{Failure, Result};
 use crate::founding::{Organisations, client_name};
 use crate::names::word;
 use crate::text_files;
-use base64::Engine;
+use quorate_api::Authorities;
 use quorate_crypto::public_key_to_text;
 use quorate_types::genesis::address::peer_fault;
 use quorate_types::{ErrorCode, Genesis, GenesisMember, NamedKey, PublicKey};
@@ -97,14 +98,12 @@ fn no_card(path: &Path, why: String) -> Failure {
     )
 }
 
-/// The certificates in `text`, written anew in PEM. Nothing else in it, such as a key, may reach a card or `trust.pem`.
+/// The certificates and revocation lists in `text`, written anew in PEM. Nothing else in it, such as a key, may
+/// reach a card or `trust.pem`.
 pub(super) fn certificates_in(text: &str) -> Result<String, String> {
-    Ok(quorate_api::certificates(text.as_bytes())?.iter().map(|der| pem(der)).collect())
-}
-
-fn pem(der: &[u8]) -> String {
-    let lines = der.chunks(48).map(|line| base64::engine::general_purpose::STANDARD.encode(line) + "\n");
-    format!("-----BEGIN CERTIFICATE-----\n{}-----END CERTIFICATE-----\n", String::from_iter(lines))
+    let found = Authorities::parse(text.as_bytes())?;
+    let certificates = found.certificates().iter().map(|der| pem("CERTIFICATE", der));
+    Ok(certificates.chain(found.lists().iter().map(|der| pem(LIST, der))).collect())
 }
 
 /// The cards of a ledger's members.

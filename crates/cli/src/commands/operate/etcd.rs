@@ -13,7 +13,7 @@ use clap::{Args, Subcommand};
 use failures::{failure, unfit};
 use indicatif::{HumanBytes, HumanCount};
 use quorate_api::json::Bytes;
-use quorate_proxy::etcd::copy::{Access, Misfit, Options, Plan, Server, Side, Stage, Summary};
+use quorate_proxy::etcd::copy::{Access, Error, Misfit, Options, Plan, Server, Side, Stage, Summary};
 use serde::Serialize;
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
@@ -43,8 +43,17 @@ pub(crate) struct Arguments {
     /// First delete all keys and leases of TO
     #[arg(long)]
     replace: bool,
-    /// Keep the exact order of creation in an etcd even beyond 10,000 revisions, at one txn for each
+    /// Copy into a ledger that anybody can read, although FROM takes a password or a certificate
     #[arg(long)]
+    public: bool,
+    /// Copy into an etcd whose revisions repeat those of FROM, although resumed watches can then miss changes
+    #[arg(long)]
+    repeat_revisions: bool,
+    /// Fill an etcd faster: beyond 10,000 revisions, let keys without a lease share creation revisions
+    #[arg(long)]
+    loose_order: bool,
+    /// Keep the exact order of creation, which is the default
+    #[arg(long, hide = true, conflicts_with = "loose_order")]
     exact_order: bool,
     /// CA certificates (PEM) to trust for FROM
     #[arg(long, value_name = "FILE")]
@@ -117,8 +126,7 @@ pub(super) struct Copied {
     exact_order: bool,
     /// The number for `etcdutl snapshot restore --bump-revision`, if the target needs that.
     bump_revision: Option<i64>,
-    /// Whether the source was reached with a password or a certificate. Its users, roles and revocation
-    /// lists are not copied.
+    /// Whether the source was reached with a password or a certificate. Its users and roles are not copied.
     drops_access_rules: bool,
     misfits: Vec<CopyMisfit>,
 }
@@ -149,7 +157,9 @@ pub(super) async fn run(context: &Context, Command::Copy(arguments): &Command) -
     let from = Server::connect(Side::Source, from, context.global.timeout).await.map_err(failure)?;
     let to = Server::connect(Side::Target, to, context.global.timeout).await.map_err(failure)?;
     let mut options = Options::default();
-    (options.replace, options.exact_order) = (arguments.replace, arguments.exact_order);
+    (options.replace, options.loose_order) =
+        (arguments.replace, arguments.loose_order && !arguments.exact_order);
+    (options.public, options.repeat_revisions) = (arguments.public, arguments.repeat_revisions);
 
     let bars = Bars { output: context.output, stage: Cell::new(None), bar: RefCell::new(None) };
     let progress = |stage, done, total| bars.show(stage, done, total);
@@ -162,8 +172,13 @@ pub(super) async fn run(context: &Context, Command::Copy(arguments): &Command) -
     }
     if arguments.check {
         report(context.output, arguments, "fits", &plan.summary(), &[]);
+        if let Err(Error::RepeatsRevisions(bump)) = plan.check_revisions() {
+            let next = "next: raise the target's revision, by restoring it from a snapshot of its own";
+            context.output.note(format!("{next}:\n  {}", restore(bump)));
+        }
         return Ok(());
     }
+    plan.check_revisions().map_err(failure)?;
     let copied = plan.run(&progress).await;
     bars.clear();
     let again =
@@ -171,6 +186,11 @@ pub(super) async fn run(context: &Context, Command::Copy(arguments): &Command) -
     let summary = copied.map_err(|error| failure(error).fix(again))?;
     report(context.output, arguments, "copied", &summary, &[]);
     Ok(())
+}
+
+/// The command that raises the revision of an etcd.
+fn restore(bump: i64) -> String {
+    format!("etcdutl snapshot restore FILE --bump-revision {bump} --mark-compacted")
 }
 
 /// One progress bar for each stage.
@@ -252,31 +272,11 @@ fn report(
     };
     output.data(&ETCD_COPY.of(&copied), || copied.text(misfits));
     if summary.is_source_guarded {
-        let consequence = if summary.is_to_proxy {
-            "A proxy gives every client that it admits all rights of its key, and admits revoked certificates: \
-             run one proxy for each role, and replace an authority that has revoked any"
-        } else {
-            "Set up the target's own before clients connect"
+        let next = match summary.is_to_proxy {
+            true => "A proxy gives every client that it admits all rights of its key: run one for each role",
+            false => "Set up the target's own before clients connect",
         };
-        output.note(format!(
-            "warning: the source's users, roles and revocation lists are not copied. {consequence}"
-        ));
-    }
-    if !misfits.is_empty() {
-        return;
-    }
-    if !summary.is_order_exact {
-        output.note(
-            "warning: keys without a lease share creation revisions with their neighbours in time; if a \
-             client sorts such keys by creation, copy with --exact-order",
-        );
-    }
-    if let Some(bump) = summary.bump_revision {
-        output.note(format!(
-            "warning: the target repeats revisions of the source, so a resumed watch could miss changes. \
-             Before clients connect, restore it from a snapshot of its own:\n  etcdutl snapshot restore FILE \
-             --bump-revision {bump} --mark-compacted"
-        ));
+        output.note(format!("warning: the source's users and roles are not copied. {next}"));
     }
 }
 

@@ -10,6 +10,7 @@ use crate::names::{check_new, word, words};
 use crate::schema::{Document, Hash, Schema};
 use crate::{safe_files, text_files};
 use clap::{Args, Subcommand};
+use quorate_api::Authorities;
 use quorate_crypto::{KeyError, Signer, public_key_to_text};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -158,8 +159,31 @@ fn configuration(port: u16, is_encrypted: bool) -> String {
     )
 }
 
+/// Adds to `authorities` those of their revocation lists that only the file `old` has.
+fn with_lists_of(old: &Path, mut authorities: String) -> Result<String> {
+    let text =
+        old.is_file().then(|| std::fs::read(old)).transpose().map_err(|error| Failure::io(old, &error))?;
+    let Some(text) = text.filter(|text| String::from_utf8_lossy(text).replace('\0', "").contains(tls::LIST))
+    else {
+        return Ok(authorities);
+    };
+    let found = Authorities::parse(&text).map_err(|why| {
+        Failure::input(format!("the revocation lists in {} cannot be kept", old.display()), why)
+            .only_fix("delete the file, repeat the command, and append the lists again")
+    })?;
+    for list in found.lists().iter().map(|der| tls::pem(tls::LIST, der)) {
+        // A list goes when its authority does.
+        if !authorities.contains(&list)
+            && Authorities::parse(format!("{authorities}{list}").as_bytes()).is_ok()
+        {
+            authorities += &list;
+        }
+    }
+    Ok(authorities)
+}
+
 fn trust(context: &Context, cards: &Cards, out: &Path) -> Result {
-    let text = cards.distinct(|card| &card.authority).concat();
+    let text = with_lists_of(out, cards.distinct(|card| &card.authority).concat())?;
     safe_files::write(out, &text).map_err(|error| Failure::io(out, &error))?;
     let own = text_files::read(Path::new("ca.pem")).ok().and_then(|own| certificates_in(&own).ok());
     if own.is_some_and(|own| !text.contains(&own)) {

@@ -1,10 +1,13 @@
-//! `quorate tls`: creates a certificate authority, and issues a TLS certificate to each node.
+//! `quorate tls`: creates a certificate authority, and issues and revokes TLS certificates.
+
+mod revocation;
 
 use crate::context::{Context, load_config};
 use crate::failure::{Failure, Result};
 use crate::options::NodeFile;
 use crate::safe_files;
 use crate::schema::{Document, Schema, Time};
+use base64::Engine;
 use clap::{Args, Subcommand};
 use quorate_crypto::KeyError;
 use quorate_system::wall_ms;
@@ -30,10 +33,17 @@ pub(crate) enum Tls {
     /// Create or renew a node's certificate, using the certificate authority from `tls new`
     #[command(
         after_help = "Example:\n  quorate tls add --host 10.0.0.2,bob.example.com --out bob\n\nIf the \
-                      --out directory already has a tls-key.pem, the new certificate reuses that key. A \
-                      running node uses the new certificate without a restart."
+                      --out directory already has a tls-key.pem, the new certificate reuses that key, \
+                      unless it is revoked. A running node uses the new certificate without a restart."
     )]
     Add(NodeCertificate),
+    /// Revoke certificates, by adding them to the authority's list crl.pem
+    #[command(
+        after_help = "Example:\n  quorate tls revoke shop/tls.pem\n  cat crl.pem >> trust.pem\n\nThe list counts in \
+                      each file of authorities to which you append it. It also has the earlier certificates for \
+                      the same key, which `tls add` keeps in former.pem."
+    )]
+    Revoke(revocation::Revoke),
 }
 
 #[derive(Clone, Debug, Args)]
@@ -88,6 +98,7 @@ pub(crate) fn run(context: &Context, command: &Tls) -> Result {
     let (document, options) = match command {
         Tls::New(options) => (TLS_NEW, options),
         Tls::Add(options) => (TLS_ADD, options),
+        Tls::Revoke(options) => return revocation::run(context, options),
     };
     // If this is a node's directory, a new key must go to the node's user.
     drop(load_config(&NodeFile { dir: options.out.clone(), config: None }));
@@ -142,12 +153,26 @@ pub(super) fn issue(
             .fix("renew the authority, or create another in an empty directory: quorate tls new"));
     }
     create_dir(&options.out)?;
-    let own_key = if key.exists() {
-        KeyPair::from_pem(&read(&key)?).map_err(|error| unusable(&key, &error))?
-    } else {
-        let own_key = KeyPair::generate().map_err(|error| failed(&error))?;
-        write_secret(&key, &own_key.serialize_pem())?;
-        own_key
+    let is_revoked = |old_key: &KeyPair| -> Result<bool> {
+        let mut record = revocation::Record::read(&options.ca, &authority)?;
+        record.remember(&certificate)?;
+        Ok(record.revokes_key(old_key.public_key_raw()))
+    };
+    let old_key =
+        key.exists().then(|| KeyPair::from_pem(&read(&key)?).map_err(|error| unusable(&key, &error)));
+    let own_key = match old_key.transpose()? {
+        Some(old_key) if !is_revoked(&old_key)? => old_key,
+        old_key => {
+            let own_key = KeyPair::generate().map_err(|error| failed(&error))?;
+            if old_key.is_some() {
+                context.output.note(format!("{} was revoked, so it is a new key now", key.display()));
+                safe_files::replace(&key, own_key.serialize_pem().as_bytes(), safe_files::SECRET)
+                    .map_err(|error| Failure::io(&key, &error))?;
+            } else {
+                write_secret(&key, &own_key.serialize_pem())?;
+            }
+            own_key
+        }
     };
     let (pem, expires_ms) = authority.issue(options, &own_key, now_ms)?;
     replace(&certificate, &pem)?;
@@ -239,6 +264,14 @@ fn params(name: &str, hosts: &[String], now_ms: u64, expires_ms: u64) -> Result<
     Ok(params)
 }
 
+/// The label of a revocation list in PEM.
+pub(super) const LIST: &str = "X509 CRL";
+
+pub(super) fn pem(label: &str, der: &[u8]) -> String {
+    let lines = der.chunks(48).map(|line| base64::engine::general_purpose::STANDARD.encode(line) + "\n");
+    format!("-----BEGIN {label}-----\n{}-----END {label}-----\n", String::from_iter(lines))
+}
+
 fn failed(error: &rcgen::Error) -> Failure {
     Failure::input("the certificate cannot be created", error.to_string())
 }
@@ -275,7 +308,8 @@ struct Issued {
 const TLS_NEW: Document<Issued> = Document::new("tls.new");
 const TLS_ADD: Document<Issued> = Document::new("tls.add");
 
-pub(super) const DOCUMENTS: &[Schema] = &[TLS_NEW.schema(), TLS_ADD.schema()];
+pub(super) const DOCUMENTS: &[Schema] =
+    &[TLS_NEW.schema(), TLS_ADD.schema(), revocation::TLS_REVOKE.schema()];
 
 #[cfg(test)]
 mod tests {

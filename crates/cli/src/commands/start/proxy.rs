@@ -31,7 +31,7 @@ pub(crate) struct Proxy {
     #[command(flatten)]
     ports: ports::PortOptions,
     /// Let the clients of --http open sealed values with the reader key in this file. Repeat the option for
-    /// earlier keys
+    /// earlier keys. Needs a Unix socket, --users or --tls-clients
     #[arg(long, value_name = "FILE", requires = "http")]
     open: Vec<PathBuf>,
     /// The keys that this proxy's leases may hold: KEY, PREFIX* or FROM..TO
@@ -213,7 +213,7 @@ async fn serve(context: &Context, proxy: &Proxy) -> Result<u8> {
     let settings = Settings { options, keeps_cache: !proxy.no_cache, ports, reader_keys };
     let running = Running::start(context, &proxy.protocols, settings).await?;
     if !context.has_key() {
-        context.output.note("warning: without --key, the proxy can only read");
+        context.output.note("without --key, the proxy can only read");
     }
     let lines = running.addresses.iter().map(|(name, address)| format!("{name} {address}"));
     context.output.event(&running.document(), || lines.collect::<Vec<_>>().join("\n"));

@@ -231,18 +231,41 @@ fn the_log_names_a_certificate_that_clients_refuse_daily() {
     assert_eq!(host("https://[::1]:7238"), Some("::1"));
 }
 
+/// A list in which `by` revokes `made`.
+fn revoking(by: &Made, made: &Made) -> String {
+    let (_, pem) = x509_parser::pem::parse_x509_pem(made.pem.as_bytes()).unwrap();
+    let (serial_number, time) =
+        (pem.parse_x509().unwrap().raw_serial().to_vec().into(), date_time_ymd(2000, 1, 1));
+    let entry = rcgen::RevokedCertParams {
+        serial_number,
+        revocation_time: time,
+        reason_code: None,
+        invalidity_date: None,
+    };
+    let list = rcgen::CertificateRevocationListParams {
+        this_update: time,
+        next_update: date_time_ymd(2000, 1, 2),
+        crl_number: 1.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![entry],
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    list.signed_by(&by.issuer).unwrap().pem().unwrap()
+}
+
 #[test]
-fn the_log_names_a_revocation_list_among_the_authorities_daily() {
+fn a_revoked_certificate_is_named_and_replaces_no_working_one() {
     let root = make("root-CA", LONG, None);
-    let mut node = Node::new(&[&make("10.0.0.1", LONG, Some(&root))]);
-    node.config.api.tls_clients = node.put("clients.pem", &root.pem);
-    let (_, mut watcher) = node.start();
-    assert!(watcher.check(API, NOW_MS).iter().all(|(_, note)| matches!(note, Note::Valid(_))));
-    let text = format!("{}-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n", root.pem);
-    let said = [(node.put("clients.pem", &text).unwrap(), Note::Skipped(vec!["X509 CRL".to_owned()]))];
-    assert_eq!(watcher.check(API, NOW_MS), said);
-    assert_eq!(watcher.check(API, NOW_MS + 1), []);
-    assert_eq!(watcher.check(API, NOW_MS + DAY_MS), said);
+    let [stolen, new] = [(); 2].map(|()| make("10.0.0.1", LONG, Some(&root)));
+    let mut node = Node::new(&[&stolen]);
+    node.config.peer.gateways_trust = node.put("trust.pem", &(root.pem.clone() + &revoking(&root, &stolen)));
+    let (tls, mut watcher) = node.start();
+    assert!(watcher.check(API, NOW_MS).iter().any(|(_, note)| matches!(note, Note::Refused(_))));
+    for made in [&new, &stolen] {
+        node.put_own(&[made]);
+        watcher.check(API, NOW_MS);
+        assert!(serves(&tls, &new));
+    }
 }
 
 #[tokio::test]
@@ -269,6 +292,9 @@ async fn a_connection_is_closed_once_its_certificate_would_be_refused() {
     };
     let mut stays = connect(make("a", LONG, Some(&own))).await.unwrap();
     let mut removed = connect(make("b", LONG, Some(&partner))).await.unwrap();
+    let stolen = make("d", LONG, Some(&own));
+    let (list, again) = (revoking(&own, &stolen), stolen.pem.clone() + &stolen.key);
+    let mut revoked = connect(stolen).await.unwrap();
     // On a busy machine, the certificate can expire before the handshake.
     let mut expires = loop {
         if let Some(ends) = connect(make_between("c", (0, wall_ms() + 1_000), Some(&own))).await {
@@ -284,10 +310,12 @@ async fn a_connection_is_closed_once_its_certificate_would_be_refused() {
     };
     closed(&mut expires.1).await;
 
-    node.put("clients.pem", &own.pem);
+    node.put("clients.pem", &(own.pem.clone() + &list));
     node.put("tls.pem", "a bad certificate must not hold up the other file");
     watcher.check(API, NOW_MS);
     closed(&mut removed.1).await;
+    closed(&mut revoked.1).await;
+    assert!(connect(Made { pem: again, key: String::new(), ..make("d", LONG, None) }).await.is_none());
     assert!(removed.1.write_u8(1).await.is_err());
     stays.1.write_u8(7).await.unwrap();
     assert_eq!(stays.0.read_u8().await.unwrap(), 7);

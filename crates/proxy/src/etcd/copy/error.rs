@@ -64,6 +64,12 @@ pub enum Error {
     /// The ledger's operators have not upgraded `coord`.
     #[error("the ledger's application coord is not upgraded")]
     NotUpgraded,
+    /// The copy would publish what the source guards.
+    #[error("the source was reached with a password or a certificate, but the ledger is not private")]
+    Public,
+    /// The target is an etcd that must first raise its revision by this much.
+    #[error("a client that resumes a watch there could miss changes, and fences would fall")]
+    RepeatsRevisions(i64),
     /// The target holds something.
     #[error("keys at the target: {keys}; leases: {leases}")]
     NotEmpty {

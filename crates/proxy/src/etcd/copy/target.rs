@@ -59,6 +59,17 @@ impl Target {
         Ok(Self { server, revision, keys, may_replace: replace })
     }
 
+    /// Refuses to publish what `source` shows only to those with a password or a certificate.
+    pub(super) fn keeps_secrets_of(&self, source: &Server) -> Result<(), Error> {
+        let is_public = source.limits.as_ref().is_some_and(|limits| limits.is_private == Some(false));
+        let limits = self.server.limits.as_ref().filter(|_| source.is_guarded() && !is_public);
+        match limits.map(|limits| limits.is_private) {
+            None | Some(Some(true)) => Ok(()),
+            Some(Some(false)) => Err(Error::Public),
+            Some(None) => Err(Error::OldProxy),
+        }
+    }
+
     pub(super) async fn misfits(&self, source: &Source) -> Result<Vec<Misfit>, Error> {
         let mut misfits = held_by_sessions(source)?;
         let Some(limits) = &self.server.limits else {

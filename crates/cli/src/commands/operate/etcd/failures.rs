@@ -15,6 +15,14 @@ pub(super) fn failure(error: Error) -> Failure {
             .fix("start the proxy with this version of the program"),
         Error::NotUpgraded => of(ErrorCode::ChangeRefused, "the target cannot take a copy yet")
             .fix("let the operators run: quorate app upgrade coord --key OPERATOR.pem"),
+        Error::Public => of(ErrorCode::ChangeRefused, "anybody could read the copy, for ever")
+            .only_fix("let the operators run: quorate operator set --private --key OPERATOR.pem")
+            .fix("or, if the source holds no secret, pass --public"),
+        Error::RepeatsRevisions(bump) => {
+            of(ErrorCode::ChangeRefused, "the target would repeat revisions of the source")
+                .only_fix(format!("first restore it from a snapshot of its own: {}", super::restore(*bump)))
+                .fix("or, if no client keeps a revision or a fence, pass --repeat-revisions")
+        }
         Error::NotEmpty { .. } => of(ErrorCode::KeyExists, "the target is not empty")
             .fix("check the order of the addresses; to delete all that the target holds, pass --replace"),
         Error::EmptySource => of(ErrorCode::KeyExists, "the copy would only delete the target's keys")

@@ -23,7 +23,7 @@ pub(super) struct PortOptions {
     /// The private key of that certificate (PEM)
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
-    /// Admit only clients with a certificate from one of these authorities (PEM)
+    /// Admit only clients with a certificate from one of these authorities that no list in the file revokes (PEM)
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_clients: Option<PathBuf>,
     /// Let the clients of --etcd and --http log in as the users in this file, which `quorate password set` writes
@@ -86,31 +86,33 @@ impl PortOptions {
                  behind a firewall",
             )?;
         }
-        for (name, address) in protocols.chosen().filter(|(_, address)| !address.is_local()) {
-            context.output.note(match (&self.users, &self.tls_cert) {
-                (None, _) => format!("warning: {}", super::exposure(name, address)),
-                (Some(_), None) => {
-                    format!("warning: without --tls-cert, passwords travel to {address} in plain")
-                }
-                (Some(_), Some(_)) => continue,
+        let mut shared = protocols.chosen().filter(|(_, address)| !address.is_local());
+        if self.users.is_none() {
+            shared.for_each(|(name, address)| {
+                context.output.note(format!("warning: {}", super::exposure(name, address)))
             });
+        } else if let Some((_, address)) = shared.next().filter(|_| self.tls_cert.is_none()) {
+            return Err(usage(
+                "--users needs TLS on an address that other machines can reach".to_owned(),
+                &format!("passwords and tokens would travel to {address} in plain"),
+                "add --tls-cert and --tls-key, from: quorate tls new --host HOST; or listen on 127.0.0.1",
+            ));
         }
         Ok(())
     }
 
-    /// Refuses to open sealed values at `address` for strangers, or in plain over a network. `--shared` also
-    /// admits any `Host`, and so the names of web pages that resolve to this machine.
+    /// Refuses to open sealed values at `address` for strangers, such as other users of this machine, or in plain
+    /// over a network.
     pub(super) fn check_opening(&self, address: &Address) -> Result {
-        let is_private = matches!(address, Address::Unix(_)) || (address.is_local() && !self.shared);
-        let is_guarded = self.tls_cert.is_some() && (self.tls_clients.is_some() || self.users.is_some());
-        if is_private || is_guarded {
+        let has_logins = self.users.is_some() && (address.is_local() || self.tls_cert.is_some());
+        if matches!(address, Address::Unix(_)) || has_logins || self.tls_clients.is_some() {
             return Ok(());
         }
         Err(usage(
             "--open needs a port that only known clients can use".to_owned(),
-            "whoever reaches the port, or listens on the way, could read what is sealed for these keys",
-            "listen on unix:PATH, or on 127.0.0.1 without --shared; or add --tls-cert, with --tls-clients or \
-             --users",
+            "whoever reaches the port, also another user of this machine, could read what is sealed for these keys",
+            "listen on unix:PATH; or add --users FILE, and beyond loopback --tls-cert; or demand certificates with \
+             --tls-clients",
         ))
     }
 

@@ -79,7 +79,10 @@ pub(super) fn run(context: &Context, dir: &Path, options: &UpTestnet) -> Result 
 fn addresses(dir: &Path, testnet: &Testnet, only: &[usize]) -> String {
     let all = testnet.node.iter().zip(testnet.gateways(dir)).enumerate();
     let started = all.filter(|(index, _)| only.is_empty() || only.contains(index));
-    started.map(|(_, (place, api))| format!("  {}  {api}", place.name)).collect::<Vec<_>>().join("\n")
+    started
+        .map(|(_, (place, api))| format!("  {}  {}", place.name, api.trim_start_matches("http://")))
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 fn runtime() -> tokio::runtime::Runtime {
