@@ -42,15 +42,15 @@ class Followers:
 
     def make_copy(self) -> None:
         self.old_copy, file = None, next(self.files)
-        self.site.ask("sql", "query", "--db", file, "select 1").accepted()
+        self.site.ask("sql", "query", "--from-checkpoint", "--db", file, "select 1").accepted()
         self.old_copy = file
 
     def follow_sql(self, node: Node, resumes: bool) -> str:
         old, self.old_copy = (self.old_copy, None) if resumes else (None, self.old_copy)
         file = old or next(self.files)
-        # A new copy begins with a checkpoint only if block 1 is gone for good.
-        after = None if old or self.site.forgone(node) else 0
-        self.begin(Follower(node, file, ["sql", "follow", "--db", file], None, after))
+        # A new copy begins with a checkpoint only if block 1 may be gone for good.
+        late = ["--from-checkpoint"] if self.site.forgone(node) else []
+        self.begin(Follower(node, file, ["sql", "follow", "--db", file, *late], None, None if old or late else 0))
         return f"{'an old' if old else 'a new'} copy at {node.name}"
 
     def watch(self, node: Node, of_topic: bool, resumes: bool) -> str:

@@ -10,7 +10,7 @@ use crate::base::Base;
 use crate::cell::Cell;
 use crate::copy::{Head, LedgerCopy};
 use crate::db::{Scan, Sqlite};
-use crate::error::{Error, Result, wrong};
+use crate::error::{Result, wrong};
 use crate::layout::{HISTORY, Table};
 use crate::scratch::Scratch;
 use quorate_proof::TrustRoot;
@@ -41,17 +41,15 @@ pub struct Report {
 }
 
 impl LedgerCopy {
-    /// Proves the copy. With `replay`, it also executes all blocks again, which proves the past values of
-    /// other applications than `kv`, and which transaction has written each. `progress` gets the name of the
+    /// Proves the copy. If it begins with block 1, this also executes all blocks again, which proves the past values
+    /// of other applications than `kv`, and which transaction has written each. `progress` gets the name of the
     /// table that is being read, the number of rows so far, and that of all.
     ///
     /// # Errors
-    /// [`Error::Wrong`] names the first table that is wrong. A copy that does not begin with block 1
-    /// cannot be replayed.
+    /// [`Error::Wrong`](crate::Error::Wrong) names the first table that is wrong.
     pub fn check(
         mut self,
         trust: &TrustRoot,
-        replay: bool,
         progress: &mut dyn FnMut(&'static str, u64, u64),
     ) -> Result<Report> {
         let head = self.snapshot()?;
@@ -63,7 +61,7 @@ impl LedgerCopy {
         state::check_names(&mut *self.db, &tree, trust.genesis())?;
 
         let mut twin = None;
-        if replay && head.base == Seq::ZERO {
+        if head.base == Seq::ZERO {
             twin = Some(
                 Base::genesis(Self::of(Box::new(Sqlite::temporary()?), trust.ledger()), trust)?.finish()?,
             );
@@ -91,8 +89,6 @@ impl LedgerCopy {
                 same(&HISTORY, found.next(&mut *self.db)?.as_deref(), expected.as_deref())?;
                 progress("history", seq, history);
             }
-        } else if replay {
-            return Err(Error::NoReplay(head.base.get()));
         }
         Ok(Report { head, header, keys, history, transactions, entries, incomplete_topics, first_incomplete })
     }

@@ -7,11 +7,12 @@ pub(crate) use sqlite::Sqlite;
 
 use crate::cell::{Cell, Row};
 use crate::error::{Error, Result};
-use crate::layout::Table;
+use crate::layout::{RELATIONS, Table};
 use crate::query::Page;
+use crate::tokens::Definition;
 use std::collections::VecDeque;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// How long a server may be silent.
@@ -30,24 +31,34 @@ enum Place {
     Server(Box<postgres::Target>),
 }
 
+/// Whether `path` may be meant for a server. Every notation for a login or a port has one of these signs.
+fn may_be_server(path: &Path) -> bool {
+    let text = path.to_string_lossy();
+    let is_in_directory = path.parent().is_some_and(Path::is_dir) && !text.starts_with("//");
+    // A file's existence does not settle it for a login, since 0.4.0 took such texts for new files.
+    let signs: &[char] = if path.exists() { &['=', '@'] } else { &['=', '@', ':', ';', '?'] };
+    !is_in_directory && text.contains(signs)
+}
+
 impl Location {
-    /// Takes `text` for a database if it has a scheme or words such as `host=`, and else for a path. What it
-    /// leaves open about a database comes from where `psql` takes it.
+    /// Takes `text` for a database if it is a URL of PostgreSQL or has words such as `host=`, and for a path if it
+    /// cannot be meant for a server. What it leaves open about a database comes from where `psql` takes it.
     ///
     /// # Errors
-    /// If it is malformed or a URL of another database, or if a setting cannot be honoured.
+    /// If it is neither, or if a setting cannot be honoured. The error does not quote `text`.
     pub fn parse(text: PathBuf) -> Result<Self> {
-        let whole = text.to_string_lossy();
-        let scheme = whole.split_once("://").map(|(scheme, _)| scheme);
-        if matches!(scheme, Some("postgres" | "postgresql"))
-            || (postgres::has_keywords(&whole) && !text.exists())
+        if !may_be_server(&text) {
+            return Ok(Self(Place::File(text)));
+        }
+        let text = text.to_string_lossy();
+        if text.starts_with("postgres://")
+            || text.starts_with("postgresql://")
+            || postgres::has_keywords(&text)
         {
-            return Ok(Self(Place::Server(Box::new(postgres::Target::parse(&whole)?))));
+            return Ok(Self(Place::Server(Box::new(postgres::Target::parse(&text)?))));
         }
-        match scheme {
-            Some(scheme) => Err(Error::Location(format!("{scheme}:// is no URL of PostgreSQL"))),
-            None => Ok(Self(Place::File(text))),
-        }
+        let why = "it may be meant for a server, but is no URL of PostgreSQL, nor settings such as host=db dbname=shop";
+        Err(Error::Location(why.to_owned()))
     }
 
     /// Whether this is a file of SQLite.
@@ -110,6 +121,8 @@ pub(crate) trait Database: Send {
     fn remove(&mut self, table: &Table, keys: &[Row]) -> Result;
     /// For each pair of a number and a leaf's hash, sets `column` in that leaf's row of `history`.
     fn update_current(&mut self, column: &str, pairs: &[Row]) -> Result;
+    /// The views and functions that users have added.
+    fn own_queries(&mut self) -> Result<Vec<Definition>>;
     /// Runs a user's query, so that it can change nothing. `state` replaces the view of this name. `page`
     /// is called at least once. The connection is of no further use.
     fn ask(&mut self, query: &str, state: Option<String>, page: &mut dyn FnMut(Page<'_>)) -> Result;
@@ -123,6 +136,15 @@ impl dyn Database {
             true
         })?;
         Ok(rows)
+    }
+
+    /// Of the names and definitions that `query` finds, those that are not ours.
+    fn own(&mut self, query: &str) -> Result<Vec<Definition>> {
+        let own = |row: &Row| {
+            let name = row[0].text().filter(|name| !RELATIONS.contains(name))?;
+            Some(Definition { name: name.to_owned(), sql: row[1].text()?.to_owned() })
+        };
+        Ok(self.rows(query, &[])?.iter().filter_map(own).collect())
     }
 
     /// The result of `select` and `what`, which must be one number. Null counts as 0.

@@ -91,6 +91,30 @@ pub enum Error {
         "it reads state through another view, a function or the name of its schema, and so in the present"
     )]
     Present,
+    /// A query for a past moment does not read the view `state`.
+    #[error("--at changes only the view state, which the query does not read")]
+    NoState,
+    /// A query asks for a moment after this time, at which the copy was last known to be current.
+    #[error("it was last known to be current at {0}, and may lack later blocks")]
+    Stale(String),
+    /// A query reads the past of a copy that begins after this block.
+    #[error(
+        "the copy begins with the state after block {0}: it lacks earlier changes, their senders and times, \
+         and perhaps earlier entries of topics"
+    )]
+    Late(u64),
+    /// A query reads requests that a copy of layout 1 lacks.
+    #[error("the copy has layout 1, so its column request does not show who gave a key its lifetime")]
+    NoLifetimes,
+    /// SQLite would compare a time with something else.
+    #[error("{0}")]
+    Time(String),
+    /// SQLite would round a large integer.
+    #[error("{0}")]
+    Rounded(String),
+    /// The server is a hot standby, and this needs a temporary object.
+    #[error("{0}, which a hot standby cannot make")]
+    Standby(&'static str),
     /// The user's SQL is not one statement that only reads.
     #[error("it is not one statement that only reads")]
     NotAQuery,

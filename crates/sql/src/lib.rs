@@ -26,6 +26,7 @@ mod query;
 mod receipt;
 mod rows;
 mod scratch;
+mod tokens;
 
 pub use base::{Base, BaseState};
 pub use cell::Cell;
@@ -35,5 +36,5 @@ pub use db::{Location, PATIENCE};
 pub use error::{Error, Result};
 pub use follower::{Block, Follower};
 pub use json::why_no_fields;
-pub use query::{At, Page};
+pub use query::{At, Page, Question};
 pub use scratch::Scratch;

@@ -4,6 +4,7 @@ use crate::cell::Cell;
 use crate::copy::{Head, LedgerCopy};
 use crate::error::{Error, Result};
 use crate::layout::past_state;
+use crate::tokens::{has_any, reach};
 use quorate_proof::genesis_file::time_text;
 use quorate_types::{LedgerTime, Seq};
 
@@ -17,6 +18,35 @@ pub enum At {
     Time(LedgerTime),
 }
 
+/// A query, and the answer that its author accepts.
+#[derive(Clone, Copy, Debug)]
+pub struct Question<'a> {
+    /// One statement that only reads.
+    pub sql: &'a str,
+    /// The moment that the view `state` shows; by default, the copy's last block.
+    pub at: Option<At>,
+    /// Whether the caller has just brought the copy up to date.
+    pub is_current: bool,
+    /// Whether the answer may lack what precedes the copy's base.
+    pub from_checkpoint: bool,
+}
+
+/// The tables and views whose rows begin at the base.
+const PAST: [&str; 7] = ["changes", "history", "appends", "entries", "activity", "transactions", "blocks"];
+/// The columns of `state` that a row of the base cannot give.
+const AUTHORSHIP: [&str; 5] = ["time", "sender", "sender_name", "height", "pos"];
+
+/// Whether a query of these `words` may show the `request` of a transaction of `kv`.
+fn reads_lifetimes(words: &[String]) -> bool {
+    let has_all_columns =
+        words.windows(2).any(|pair| pair[1] == "*" && has_any(&pair[..1], &["select", ",", "."]));
+    let names_app =
+        words.windows(3).any(|three| three[0] == "app" && three[1] == "=" && three[2].starts_with('\''));
+    has_any(words, &["activity", "transactions"])
+        && (has_all_columns || has_any(words, &["request", "request_text"]))
+        && (!names_app || has_any(words, &["'kv'", "or", "not"]))
+}
+
 /// Some rows of an answer.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
@@ -25,8 +55,6 @@ pub struct Page<'a> {
     pub columns: &'a [String],
     /// The rows. There may be none.
     pub rows: &'a [Vec<Cell>],
-    /// Why the query may not mean what its author thinks. Only those of the first page count.
-    pub warnings: &'a [String],
 }
 
 /// Which of the two views `state` a query for a past moment reads, by the database's own account.
@@ -39,33 +67,52 @@ pub(crate) struct StatesRead {
 }
 
 impl StatesRead {
-    /// Refuses a query that reads the present, and returns a warning for one that reads neither view.
-    pub(crate) fn judge(self) -> Result<Option<String>> {
-        if self.present {
-            return Err(Error::Present);
+    /// Refuses a query that reads the present, or neither view.
+    pub(crate) fn judge(self) -> Result {
+        match self {
+            Self { present: true, .. } => Err(Error::Present),
+            Self { past: false, .. } => Err(Error::NoState),
+            _ => Ok(()),
         }
-        Ok((!self.past).then(|| "--at changes only the view state, which the query does not read".to_owned()))
     }
 }
 
 impl LedgerCopy {
-    /// Runs one `query` that only reads. `page` is called at least once. It also gets the copy's head,
-    /// and the block that `state` shows.
+    /// Answers `question`. `page` is called at least once. It also gets the copy's head, and the block that `state`
+    /// shows.
     ///
     /// # Errors
-    /// If the database fails or refuses the query, if the copy does not reach `at`, or if the query would
-    /// show the present all the same.
-    pub fn query(
-        mut self,
-        query: &str,
-        at: Option<At>,
-        page: &mut dyn FnMut(&Head, Seq, Page<'_>),
-    ) -> Result {
+    /// If the database fails or refuses the query, or if the answer could be wrong or partial.
+    pub fn query(mut self, question: Question<'_>, page: &mut dyn FnMut(&Head, Seq, Page<'_>)) -> Result {
         let head = self.snapshot()?;
-        let past = at.map(|at| self.moment(&head, at)).transpose()?;
+        let known = LedgerTime(head.confirmed_ms.unwrap_or(0).max(head.time.0));
+        if !question.is_current && matches!(question.at, Some(At::Time(time)) if time > known) {
+            return Err(Error::Stale(time_text(known)));
+        }
+        let past = question.at.map(|at| self.moment(&head, at)).transpose()?;
+        self.check_gaps(&head, question)?;
         let state = past.map(|(height, time)| past_state(height.get(), time.0));
         let shown = past.map_or(head.height, |(height, _)| height);
-        self.db.ask(query, state, &mut |rows| page(&head, shown, rows))
+        self.db.ask(question.sql, state, &mut |rows| page(&head, shown, rows))
+    }
+
+    /// Fails if the answer may need what the copy lacks.
+    fn check_gaps(&mut self, head: &Head, question: Question<'_>) -> Result {
+        let is_late = head.base != Seq::ZERO && !question.from_checkpoint;
+        if !is_late && head.shows_lifetimes() {
+            return Ok(());
+        }
+        let (words, _) = reach(question.sql, self.db.own_queries()?);
+        if is_late
+            && (has_any(&words, &PAST) || (has_any(&words, &["state"]) && has_any(&words, &AUTHORSHIP)))
+        {
+            return Err(Error::Late(head.base.get()));
+        }
+        let lifetimes = "count(*) from history where app = 'kv' and expires_ms is not null";
+        if !head.shows_lifetimes() && reads_lifetimes(&words) && self.db.number(lifetimes)? > 0 {
+            return Err(Error::NoLifetimes);
+        }
+        Ok(())
     }
 
     /// The last block of `at`, and the time that decides which keys have expired.
@@ -83,7 +130,7 @@ impl LedgerCopy {
                 head.base, head.height
             ))),
             At::Time(time) => {
-                let (mut low, mut high) = (head.base.get(), head.height.get());
+                let (mut low, mut high) = (head.base.get().max(1).min(head.height.get()), head.height.get());
                 let first = time_of(low)?;
                 if time < first {
                     return Err(Error::Missing(format!(

@@ -10,6 +10,7 @@ mod random_edits;
 mod settings;
 mod silence;
 mod stops;
+mod times;
 mod upkeep;
 
 use crate::tools::commands::check;

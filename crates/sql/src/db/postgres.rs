@@ -6,6 +6,7 @@
 mod ask;
 mod connect;
 mod definitions;
+mod files;
 mod lock;
 mod session;
 mod settings;
@@ -22,6 +23,7 @@ use crate::cell::{Cell, Row};
 use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, Kind, Table, definitions};
 use crate::query::Page;
+use crate::tokens::Definition;
 use futures_util::TryStreamExt;
 use lock::Lock;
 use session::Session;
@@ -263,6 +265,9 @@ impl Database for Postgres {
     }
 
     fn check_definitions(&mut self) -> Result {
+        if self.is_standby {
+            return Err(Error::Standby("check needs temporary tables"));
+        }
         definitions::check(self)
     }
 
@@ -304,11 +309,26 @@ impl Database for Postgres {
         })
     }
 
+    fn own_queries(&mut self) -> Result<Vec<Definition>> {
+        // Printing a view locks what it reads, which `ask` would put down to the user's query.
+        self.run("savepoint own")?;
+        // The server's own objects have numbers below 16384.
+        let own = (self as &mut dyn Database).own(
+            "select relname::text, pg_get_viewdef(oid) from pg_class where relkind in ('v', 'm') and oid >= '16384'
+             union all select proname::text, coalesce(pg_get_function_sqlbody(oid), prosrc) from pg_proc
+             where oid >= '16384'",
+        )?;
+        self.run("rollback to own; release own").map(|()| own)
+    }
+
     fn ask(&mut self, query: &str, state: Option<String>, page: &mut dyn FnMut(Page<'_>)) -> Result {
         self.run(&PLANNER.map(|name| format!("reset {name};")).concat())?;
         if let Some(state) = state {
+            if self.is_standby {
+                return Err(Error::Standby("--at needs a temporary view"));
+            }
             self.run(&format!("create temp view state as {state}"))?;
         }
-        ask::run(&self.session, query, page)
+        ask::run(&self.session, self.is_standby, query, page)
     }
 }

@@ -1,7 +1,9 @@
 //! A copy in a file of SQLite.
 
+mod comparisons;
 mod definitions;
 mod math;
+mod numbers;
 mod times;
 
 use super::{Access, Database, PAGE_BYTES, PAGE_ROWS};
@@ -9,6 +11,8 @@ use crate::cell::{Cell, Row};
 use crate::error::{Error, Result, wrong};
 use crate::layout::{Dialect, Table, definitions};
 use crate::query::{Page, StatesRead};
+use crate::tokens::{Definition, reach};
+use numbers::Rounding;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::keys::owner_only;
 use quorate_types::text_file::beside;
@@ -24,6 +28,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use times::Instants;
 
 const DIALECT: Dialect = Dialect {
     serial: "integer",
@@ -252,7 +257,15 @@ impl Database for Sqlite {
         )
     }
 
+    fn own_queries(&mut self) -> Result<Vec<Definition>> {
+        (self as &mut dyn Database).own("select name, sql from sqlite_schema where type = 'view'")
+    }
+
     fn ask(&mut self, query: &str, state: Option<String>, page: &mut dyn FnMut(Page<'_>)) -> Result {
+        let own = "select name, sql from sqlite_schema where type in ('table', 'view')";
+        let (words, own) = reach(query, (self as &mut dyn Database).own(own)?);
+        let (instants, rounding) =
+            (Instants::register(&self.connection)?, Rounding::watch(&self.connection, &words)?);
         if let Some(state) = &state {
             // The inner view has a name by which the authorizer tells it from the stored one.
             self.run(&format!(
@@ -291,25 +304,38 @@ impl Database for Sqlite {
                 other => other,
             }
         };
-        let mut statement = self.connection.prepare(query).map_err(refused)?;
+        let statement = self.connection.prepare(query).map_err(refused)?;
         if statement.column_count() == 0 || !statement.readonly() {
             return Err(Error::NotAQuery);
         }
         let read = *read.lock().expect("no holder panics");
-        let unread = if state.is_some() { read.judge()? } else { None };
-        let warnings: &[String] = &Vec::from_iter(unread.into_iter().chain(times::warning(query)?));
+        if state.is_some() {
+            read.judge()?;
+        }
         let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
+        let stored: Vec<bool> = statement.columns().map(|column| column.decl_type().is_some()).collect();
+        let exact = times::exact(&self.connection, query, &own)?;
+        let mut statement = self.connection.prepare(&exact).map_err(refused)?;
         let mut found = statement.query([]).map_err(refused)?;
+        let mut pass_on = |rows: &[Row]| -> Result {
+            instants.check()?;
+            rounding.check()?;
+            for (at, cell) in rows.iter().flat_map(|row| row.iter().enumerate()) {
+                rounding.check_cell(cell, &columns[at], stored[at])?;
+            }
+            page(Page { columns: &columns, rows });
+            Ok(())
+        };
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while let Some(row) = found.next().map_err(refused)?.map(cells) {
             bytes += Cell::size_of(&row);
             rows.push(row);
             if rows.len() == PAGE_ROWS || bytes >= PAGE_BYTES {
-                page(Page { columns: &columns, rows: &std::mem::take(&mut rows), warnings });
+                pass_on(&std::mem::take(&mut rows))?;
                 bytes = 0;
             }
         }
-        page(Page { columns: &columns, rows: &rows, warnings });
+        pass_on(&rows)?;
         Ok(())
     }
 }

@@ -5,17 +5,17 @@ use crate::ledger::contracts::deploy_counter;
 use crate::operate::proposals::has;
 use support::harness::Place;
 
-/// Each table, a row of it, and the columns that only a replay proves there.
-const ROWS: [(&str, &str, &str); 9] = [
-    ("head", "true", ""),
-    ("blocks", "height = (select height from head)", ""),
-    ("transactions", "app = 'count'", ""),
-    ("history", "value = '{\"n\":2}'", ""),
-    ("history", "value = '{\"n\":1}'", ""),
-    ("history", "app = 'count' and until is not null", "value_bytes"),
-    ("entries", "number = 0", ""),
-    ("names", "name = 'client'", ""),
-    ("leaves", "seq = (select seq from state where key = 'a')", ""),
+/// Each table, and a row of it.
+const ROWS: [(&str, &str); 9] = [
+    ("head", "true"),
+    ("blocks", "height = (select height from head)"),
+    ("transactions", "app = 'count'"),
+    ("history", "value = '{\"n\":2}'"),
+    ("history", "value = '{\"n\":1}'"),
+    ("history", "app = 'count' and until is not null"),
+    ("entries", "number = 0"),
+    ("names", "name = 'client'"),
+    ("leaves", "seq = (select seq from state where key = 'a')"),
 ];
 /// The columns that the database computes.
 const COMPUTED: [&str; 4] = ["time", "json", "request", "output"];
@@ -36,10 +36,10 @@ pub(super) fn columns(db: &Db<'_>, table: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Each edit with the table that it changes, and whether only a replay finds it.
-fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
+/// Each edit with the table that it changes.
+fn edits(db: &Db<'_>) -> Vec<(String, &'static str)> {
     let mut edits = Vec::new();
-    for (table, row, replayed) in ROWS {
+    for (table, row) in ROWS {
         for (name, kind) in columns(db, table) {
             let (name, kind) = (name.as_str(), kind.as_str());
             let value = match kind {
@@ -64,13 +64,9 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
             // SQLite cannot flip a bit, and the last byte may be that one already.
             let value =
                 if kind == "blob" { format!("coalesce(nullif({value}, {name}), x'78')") } else { value };
-            edits.push((
-                format!("update {table} set {name} = {value} where {row}"),
-                table,
-                replayed.split(' ').any(|other| other == name),
-            ));
+            edits.push((format!("update {table} set {name} = {value} where {row}"), table));
         }
-        edits.push((format!("delete from {table} where {row}"), table, false));
+        edits.push((format!("delete from {table} where {row}"), table));
     }
     let (hash, bytes) = if db.is_file() { ("x'01'", "x'02'") } else { ("sha256('w')", "'w'") };
     let others = [
@@ -96,10 +92,10 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
         ("drop view activity; create view activity as select * from transactions", "activity"),
         ("drop view appends", "appends"),
     ];
-    edits.extend(others.map(|(edit, table)| (edit.to_owned(), table, false)));
+    edits.extend(others.map(|(edit, table)| (edit.to_owned(), table)));
     let past = "insert into history (seq, app, key, value, height, pos, until, is_json)
                 select max(seq) + 1, 'kv', 'new', 'x', max(height), 0, max(height), 0 from history";
-    edits.push((past.to_owned(), "history", false));
+    edits.push((past.to_owned(), "history"));
     let own = match db.is_file() {
         true => [
             ("update history set key_bytes = cast(key_bytes as text)", "key_bytes"),
@@ -126,7 +122,7 @@ fn edits(db: &Db<'_>) -> Vec<(String, &'static str, bool)> {
             ("create table more () inherits (history)", "history"),
         ],
     };
-    edits.extend(own.map(|(edit, table)| (edit.to_owned(), table, false)));
+    edits.extend(own.map(|(edit, table)| (edit.to_owned(), table)));
     edits
 }
 
@@ -154,7 +150,7 @@ fn every_edit_is_found() {
         original.json(&["check", "--replay"]);
         let edits = edits(&original);
         assert!(edits.len() > 80, "{}", edits.len());
-        for (edit, table, needs_replay) in edits {
+        for (edit, table) in edits {
             let db = match original.is_file() {
                 true => Db::file(&net, "edited"),
                 false => Db::database(&net, &postgres, "edited", "template original strategy file_copy"),
@@ -163,9 +159,7 @@ fn every_edit_is_found() {
                 original.sql(&format!("vacuum into '{}'", db.url));
             }
             db.sql(&edit);
-            let options: &[&str] =
-                if needs_replay { &["check", "--offline", "--replay"] } else { &["check", "--offline"] };
-            let output = net.run(&db.arguments(options));
+            let output = net.run(&db.arguments(&["check", "--offline"]));
             let said = String::from_utf8(output.stderr).unwrap();
             assert_eq!(output.status.code(), Some(6), "{edit}: {said}");
             assert!(

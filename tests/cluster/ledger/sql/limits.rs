@@ -150,10 +150,29 @@ fn a_foreign_database_stays_as_it_is() {
     assert!(!std::path::Path::new(&format!("{}-lock", text.url)).exists());
     let latin = Db::database(&net, &postgres, "latin", "encoding 'LATIN1' template template0");
     has(&latin.fail(&["follow"], 1), &["not UTF-8", "createdb"]);
-    has(
-        &net.fail(&["sql", "follow", "--db", "mysql://localhost/a"], 1).to_string(),
-        &["no URL of PostgreSQL"],
-    );
+    let files = || net.dir().read_dir().unwrap().count();
+    let before = files();
+    for db in [
+        "mysql://ann:hunter2@localhost/a",
+        "Host=localhost;Port=1;Database=shop;Username=ann;Password=hunter2",
+        "host=localhost;port=1;password=hunter2",
+        "dbname=shop;password=hunter2",
+        "Driver={PostgreSQL};Pwd=hunter2;Url=http://localhost",
+        "jdbc:postgresql://localhost:1/shop?user=ann&password=hunter2",
+        "jdbc:postgresql:shop?password=hunter2",
+        "postgresql+psycopg://ann:hunter2@localhost:1/shop",
+        "postgres:/ann:hunter2@localhost:1/shop",
+        "postgres//ann:hunter2@localhost:1",
+        "postgres://localhost:1/shop;password=hunter2",
+        "ann:hunter2@localhost:1",
+        "//ann:hunter2@localhost:1",
+        "localhost:1:shop:ann:hunter2",
+    ] {
+        let said = net.fail(&["sql", "query", "--db", db, "select 1"], 1).to_string();
+        assert!(said.contains("--db cannot be used") && !said.contains("hunter2"), "{db}: {said}");
+    }
+    assert_eq!(files(), before);
+    net.json(&["sql", "query", "--db", "./year=2027@12:00", "select 1"]);
 
     // A server elsewhere needs TLS and a password.
     postgres.create("guarded", "");

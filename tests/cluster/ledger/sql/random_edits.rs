@@ -136,22 +136,25 @@ impl Bench<'_> {
     }
 
     fn check(&self) -> Result<(), Error> {
-        self.reader()?.check(&self.trust, self.is_whole, &mut |_, _, _| {}).map(drop)
+        self.reader()?.check(&self.trust, &mut |_, _, _| {}).map(drop)
     }
 
     /// The sorted rows.
     fn ask(&self, query: &str, at: Option<At>) -> Result<Vec<String>, Error> {
         let mut rows: Vec<String> = Vec::new();
-        self.reader()?.query(query, at, &mut |_, _, page| {
-            rows.extend(page.rows.iter().map(|row| format!("{row:?}")))
-        })?;
+        let question = quorate_sql::Question { sql: query, at, is_current: true, from_checkpoint: true };
+        self.reader()?
+            .query(question, &mut |_, _, page| rows.extend(page.rows.iter().map(|row| format!("{row:?}"))))?;
         rows.sort();
         Ok(rows)
     }
 
     fn answers(&self) -> Answers {
-        let all =
-            |queries: &[&str]| Vec::from_iter(queries.iter().map(|query| self.ask(query, None).unwrap()));
+        let ask = |query: &&str| match self.ask(query, None) {
+            Err(error @ Error::NoLifetimes) => vec![error.to_string()],
+            answer => answer.unwrap(),
+        };
+        let all = |queries: &[&str]| Vec::from_iter(queries.iter().map(ask));
         let mut manual = all(&["select * from changes", "select * from appends"]);
         manual.push(self.ask("select * from state", Some(At::Block(Seq::new(self.past)))).unwrap());
         // Some queries are for the other database.

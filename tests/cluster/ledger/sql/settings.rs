@@ -37,10 +37,14 @@ fn psql_judges_the_settings() {
     files.args(["-c", include_str!("settings/files.sh"), "sh", &place.address]).current_dir(place.dir.path());
     let made = files.output().unwrap();
     assert!(made.status.success(), "{made:?}");
-    let install = |name: &str| std::fs::copy(place.path(name), place.path("server.crt")).unwrap();
+    let install = |name: &str| {
+        let key = Some(place.path(name).with_extension("key")).filter(|key| key.exists());
+        std::fs::copy(key.unwrap_or_else(|| place.path("server.key")), place.path("installed.key")).unwrap();
+        std::fs::copy(place.path(name), place.path("server.crt")).unwrap();
+    };
     install("modern.crt");
     let listen = format!("listen-addresses={}", place.address);
-    let [certificate, key, roots] = [("cert", "server.crt"), ("key", "server.key"), ("ca", "root.crt")]
+    let [certificate, key, roots] = [("cert", "server.crt"), ("key", "installed.key"), ("ca", "root.crt")]
         .map(|(kind, name)| format!("ssl-{kind}-file={}", place.path(name).display()));
     let Some(mut primary) = postgres(&[&listen, &certificate, &key, &roots, "ssl=on"]) else { return };
     let net = place.testnet(&ONE_MEMBER);
@@ -69,12 +73,13 @@ fn psql_judges_the_settings() {
                 .output()
                 .unwrap()
         };
-        let theirs = run(place.command_of(psql.get_program().as_ref(), &["-XAtw", "-d", db, "-c", SESSION]));
+        let theirs = (who != "not us")
+            .then(|| run(place.command_of(psql.get_program().as_ref(), &["-XAtw", "-d", db, "-c", SESSION])));
         let ours = run(place.command(&["sql", "query", "--offline", "--db", db, SESSION]));
-        let is_as_expected = match (who, session(&theirs), session(&ours)) {
+        let is_as_expected = match (who, theirs.as_ref().and_then(session), session(&ours)) {
             ("both", Some(theirs), Some(ours)) => theirs == ours,
             ("ours", _, Some(_)) => true,
-            ("psql", Some(_), None) | ("neither", None, None) => {
+            ("psql", Some(_), None) | ("neither" | "not us", None, None) => {
                 // The fix names many parameters, so only what precedes it counts.
                 String::from_utf8_lossy(&ours.stderr).split("fix:").next().unwrap().contains(reason[0])
             }

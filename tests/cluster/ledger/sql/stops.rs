@@ -1,7 +1,6 @@
 //! What a follower cannot get past stops it with a fix, and leaves a copy that passes its check.
 //! `crates/examples/tests/versions.rs` has unknown rules, and `lying_gateways/sql.rs` a liar.
 
-use super::answers::warnings;
 use super::{Db, ONE_MEMBER, postgres};
 use crate::operate::proposals::{has, json as operator};
 use std::io::Write;
@@ -31,7 +30,10 @@ fn after_a_gap_a_new_copy_begins_with_a_checkpoint() {
             has(&said, &["have removed the next block", "begin a new copy with another --db"]);
         }
         assert_eq!(old.json(&["check", "--replay"])["entries"], 1);
-        let follower = new.follow(&[]).says("current at block");
+        for said in [new.follow(&[]).ends(3), new.fail(&["query", "select 1"], 3)] {
+            has(&said, &["cannot have the whole history", "--from-checkpoint"]);
+        }
+        let follower = new.follow(&["--from-checkpoint"]).says("current at block");
         has(
             &follower.said(),
             &["begins with the state after block", "no gateway has all of the topic \"log\""],
@@ -75,11 +77,21 @@ fn a_narrow_key_and_a_reopening_stop_a_follower() {
         has(&follower.ends(8), &["was reopened", "begin a new copy with another --db", "archive"]);
         has(&old.fail(&["query", "select 1"], 8), &["is no copy of this ledger", "another --db"]);
         assert_eq!(old.json(&["check", "--replay", "--genesis", "first.toml"])["keys"], 1);
-        assert!(new.json(&["query", "select 1"])["base"].as_u64() > Some(0));
-        has(
-            &warnings(&new, &["select count(*) from changes"]),
-            &["the copy begins with the state after block"],
-        );
+        has(&new.fail(&["query", "select 1"], 3), &["--from-checkpoint"]);
+        assert!(new.json(&["query", "--from-checkpoint", "select 1"])["base"].as_u64() > Some(0));
+        new.sql("create view written as select key from changes; create view kept as select key from state");
+        for query in [
+            "select count(*) from changes",
+            "select count(*) from appends",
+            "select key from state where sender_name = 'client'",
+            "select key from written",
+        ] {
+            has(&new.fail(&["query", query], 3), &["begins with the state after block", "--from-checkpoint"]);
+            new.json(&["query", "--from-checkpoint", query]);
+        }
+        assert_eq!(new.rows("select key from kept").len(), 2);
+        let last = new.catch_up().to_string();
+        new.json(&["query", "--at", &last, "select key from state"]);
         assert_eq!(new.sql("select key, value, sender_name from state order by key"), "a|1|\nb|2|client");
         assert_eq!(new.sql("select topic, value, height from entries"), "log|first|");
         assert_eq!(new.json(&["check"])["incomplete_topics"], 0);

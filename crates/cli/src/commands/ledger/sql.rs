@@ -85,7 +85,8 @@ impl Db {
 fn parsed(db: PathBuf) -> Result<Location> {
     Location::parse(db).map_err(|error| {
         Failure::input("--db cannot be used", error.to_string())
-            .fix("name a file, or a database: --db postgres://USER@HOST/DATABASE")
+            .fix("name a database as psql does: --db postgres://USER@HOST/DATABASE, with the password in PGPASSWORD")
+            .fix("or name a file with its directory: --db ./FILE")
     })
 }
 

@@ -22,10 +22,19 @@ const STATES_READ: &str = "
     where pid = pg_catalog.pg_backend_pid() and mode = 'AccessShareLock'
     and relation in (pg_catalog.to_regclass('pg_temp.state'), pg_catalog.to_regclass('quorate.state'))";
 
-pub(super) fn run(session: &Session, query: &str, page: &mut dyn FnMut(Page<'_>)) -> Result {
+pub(super) fn run(
+    session: &Session,
+    is_standby: bool,
+    query: &str,
+    page: &mut dyn FnMut(Page<'_>),
+) -> Result {
     let privileged = "select rolsuper from pg_roles where rolname = session_user";
     let is_superuser: bool = session.row(privileged, &[])?.get(0);
-    if is_superuser {
+    if is_superuser && is_standby {
+        return Err(Error::Standby(
+            "to keep a superuser's query from writing files takes a temporary function",
+        ));
+    } else if is_superuser {
         session.run(AS_READER)?;
     }
     session.run(
@@ -51,8 +60,10 @@ pub(super) fn run(session: &Session, query: &str, page: &mut dyn FnMut(Page<'_>)
         };
         let rows: Vec<Vec<Cell>> = messages.iter().filter_map(cells).collect();
         // A function takes its locks only when it runs, so ask before each page.
-        let warning = if is_past { states_read(session)?.judge()? } else { None };
-        page(Page { columns: &names, rows: &rows, warnings: warning.as_slice() });
+        if is_past {
+            states_read(session)?.judge()?;
+        }
+        page(Page { columns: &names, rows: &rows });
         Ok::<_, Error>((rows.len(), rows.iter().map(|row| Cell::size_of(row)).sum::<usize>()))
     };
     if is_superuser {

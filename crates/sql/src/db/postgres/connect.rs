@@ -16,6 +16,9 @@ use tokio_postgres::{Client, Config};
 /// The folder of the socket, if no host is named.
 const SOCKETS: &str = "/var/run/postgresql";
 
+const ALGORITHMS: &str = "; this program needs a server whose key is RSA, P-256, P-384 or Ed25519, and not P-521 or \
+    RSA-PSS: give the server such a key, or accept plain text with sslmode=disable";
+
 /// A database, and how to reach it.
 #[derive(Clone)]
 pub(crate) struct Target {
@@ -216,9 +219,21 @@ impl Target {
         if let Ok(Some(password)) = &password {
             config.password(password);
         }
+        if server.ways != [Way::Plain] {
+            tls::refuse_revocation_lists(&self.settings).map_err(Error::Location)?;
+        }
         let mut reasons = Vec::new();
         for &way in server.ways {
             match self.open(server, config.clone(), way, wanted) {
+                // The server offers TLS, and `psql` may well get it. So plain text is no way out.
+                Err(Error::Database(why))
+                    if why.contains("TLS handshake") && !why.contains("does not support TLS") =>
+                {
+                    let lacks_algorithm =
+                        why.contains("HandshakeFailure") || why.contains("peer is incompatible");
+                    reasons.push(format!("{way}: {why}{}", if lacks_algorithm { ALGORITHMS } else { "" }));
+                    break;
+                }
                 Err(Error::Database(why) | Error::Refused(why)) => reasons.push(format!("{way}: {why}")),
                 done => return done,
             }

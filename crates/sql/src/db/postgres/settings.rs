@@ -1,6 +1,7 @@
 //! Gathers the settings of a connection as `psql` does: from its text, then from a service file, then from
 //! variables. A setting that we cannot honour is refused by its name.
 
+use super::files;
 use super::syntax::{self, Pairs};
 use crate::error::{Error, Result};
 use nix::unistd::{Uid, User};
@@ -95,6 +96,18 @@ pub(crate) fn has_keywords(text: &str) -> bool {
     names.any(|name| parameter(name).is_some())
 }
 
+/// Whether a value has taken in settings of another notation, such as `db;password=secret`. Messages quote values.
+fn holds_others(name: &str, value: &str) -> bool {
+    match name {
+        "password" | "sslpassword" | "options" | "application_name" | "fallback_application_name" => false,
+        "host" if !value.starts_with('/') => value.contains(['=', ';']) || value.contains("://"),
+        _ => {
+            value.contains("://")
+                || value.split_once([';', '&', ',', '?']).is_some_and(|(_, rest)| rest.contains('='))
+        }
+    }
+}
+
 /// Replaces other spellings, and refuses unknown names.
 fn known(pairs: Pairs) -> Result<Vec<(&'static str, Vec<u8>)>> {
     let mut found: Vec<(&'static str, Vec<u8>)> = Vec::new();
@@ -107,10 +120,19 @@ fn known(pairs: Pairs) -> Result<Vec<(&'static str, Vec<u8>)>> {
         };
         // If a password lacks its quotes, the name is a part of it.
         let follows_password = found.last().is_some_and(|(last, _)| last.ends_with("password"));
-        found.push(pair.ok_or_else(|| {
-            let shown = if follows_password { "after the password" } else { name.as_str() };
-            Error::Location(format!("the parameter {shown} is unknown"))
-        })?);
+        let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let (name, value) = pair.ok_or_else(|| {
+            Error::Location(match (follows_password, is_word) {
+                (true, _) => "the parameter after the password is unknown".to_owned(),
+                (false, true) => format!("the parameter {name} is unknown"),
+                (false, false) => "it has something else than a parameter before an =".to_owned(),
+            })
+        })?;
+        if holds_others(name, &String::from_utf8_lossy(&value)) {
+            let why = "has further settings in its value: separate settings by spaces, or by & in a URL";
+            return Err(Error::Location(format!("{name} {why}")));
+        }
+        found.push((name, value));
     }
     Ok(found)
 }
@@ -159,7 +181,7 @@ impl Settings {
         let folder = variable("PGSYSCONFDIR").unwrap_or_else(|| "/etc/postgresql-common".into());
         let shared = Some(Path::new(&folder).join("pg_service.conf")).filter(|path| path.exists());
         for path in own.into_iter().chain(shared) {
-            let file = std::fs::read(&path)
+            let file = files::read(&path)
                 .map_err(|error| Error::Location(format!("the service file {}: {error}", path.display())))?;
             if let Some(pairs) = syntax::service(&String::from_utf8_lossy(&file), name)? {
                 return Ok(pairs);
@@ -245,7 +267,7 @@ impl Settings {
         if !about.is_file() || about.mode() & 0o077 != 0 {
             return Err(ignored("it must be a regular file with the permissions 0600".to_owned()));
         }
-        let file = std::fs::read(&path).map_err(|error| ignored(error.to_string()))?;
+        let file = files::read(&path).map_err(|error| ignored(error.to_string()))?;
         let user = self.user().unwrap_or_default();
         let database = self.text("dbname").unwrap_or_else(|| user.clone());
         Ok(syntax::password(&file, [host, port.to_string().as_str(), database.as_str(), user.as_str()]))

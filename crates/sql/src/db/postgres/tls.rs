@@ -1,6 +1,7 @@
 //! Decides how a connection is secured, and reads the files for that. Each connection reads them anew, so a
 //! follower takes up renewed certificates.
 
+use super::files;
 use super::settings::Settings;
 use super::verifier::Verifier;
 use crate::error::{Error, Result};
@@ -70,16 +71,31 @@ pub(super) fn ways(settings: &Settings, is_local: bool) -> Result<&'static [Way]
 
 fn certificates(parameter: &str, path: &Path) -> Usable<Vec<CertificateDer<'static>>> {
     let unusable = |why: String| format!("{parameter} {}: {why}", path.display());
-    let found = CertificateDer::pem_file_iter(path).map_err(|error| unusable(error.to_string()))?;
-    let found: Vec<_> = found.map_while(std::result::Result::ok).collect();
+    let file = files::read(path).map_err(|error| unusable(error.to_string()))?;
+    let found: std::result::Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&file).collect();
+    let found = found.map_err(|error| unusable(format!("the file is damaged: {error}")))?;
     if found.is_empty() { Err(unusable("the file has no certificate in PEM".to_owned())) } else { Ok(found) }
 }
 
+/// Fails if there is a revocation list for the server, wherever it stands, since we cannot honour one.
+pub(super) fn refuse_revocation_lists(settings: &Settings) -> Usable<()> {
+    let has_list = |path: &PathBuf| {
+        path.is_file()
+            && files::read(path)
+                .is_ok_and(|file| String::from_utf8_lossy(&file).contains("-----BEGIN X509 CRL"))
+    };
+    let list = settings.file("sslcrl", ".postgresql/root.crl");
+    let list = list.or_else(|| settings.text("sslcrldir").map(PathBuf::from));
+    list.or_else(|| root_file(settings).filter(has_list)).map_or(Ok(()), |path| {
+        Err(format!(
+            "{}: revocation lists (sslcrl, sslcrldir, or in sslrootcert) are not supported; in their place, \
+             put only the server's own certificate into sslrootcert",
+            path.display()
+        ))
+    })
+}
+
 fn roots(settings: &Settings) -> Usable<Vec<CertificateDer<'static>>> {
-    let revoked = settings.file("sslcrl", ".postgresql/root.crl").filter(|path| path.exists());
-    if let Some(path) = revoked.or_else(|| settings.text("sslcrldir").map(PathBuf::from)) {
-        return Err(format!("{}: revocation lists (sslcrl, sslcrldir) are not supported", path.display()));
-    }
     certificates("sslrootcert", &root_file(settings).ok_or("sslrootcert names no file")?)
 }
 
@@ -97,7 +113,7 @@ fn identity(settings: &Settings) -> Usable<Option<CertifiedKey>> {
     if !about.is_file() || about.mode() & forbidden != 0 {
         return Err(unusable("it must be a regular file with the permissions 0600, or 0640 if root owns it"));
     }
-    let file = std::fs::read(&path).map_err(|error| unusable(&error.to_string()))?;
+    let file = files::read(&path).map_err(|error| unusable(&error.to_string()))?;
     let key = PrivateKeyDer::from_pem_slice(&file).ok().or_else(|| PrivateKeyDer::try_from(file).ok());
     let key = key.ok_or_else(|| unusable("it has no unencrypted key, and sslpassword is not supported"))?;
     let key =
@@ -113,6 +129,7 @@ pub(super) fn connector(settings: &Settings, way: Way) -> Usable<MakeRustlsConne
     let verifier = Verifier {
         roots: (way != Way::Unverified).then(|| roots(settings)).transpose()?,
         checks_name: way == Way::Name,
+        must_bind: settings.is("channel_binding", "require"),
         algorithms: provider.signature_verification_algorithms,
     };
     let mut versions: Vec<&'static SupportedProtocolVersion> = Vec::new();

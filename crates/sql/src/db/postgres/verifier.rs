@@ -18,11 +18,23 @@ use x509_parser::x509::X509Version;
 /// How many issuers a server may send. It bounds the signatures that we verify.
 const MAX_ISSUERS: usize = 8;
 
+/// The signatures for which tokio-postgres-rustls binds a channel: RSA of PKCS #1 with SHA-1, SHA-256, SHA-384 or
+/// SHA-512, and ECDSA with SHA-256 or SHA-384.
+const BINDING: [&str; 6] = [
+    "1.2.840.113549.1.1.5",
+    "1.2.840.113549.1.1.11",
+    "1.2.840.113549.1.1.12",
+    "1.2.840.113549.1.1.13",
+    "1.2.840.10045.4.3.2",
+    "1.2.840.10045.4.3.3",
+];
+
 #[derive(Debug)]
 pub(super) struct Verifier {
     /// The certificates of `sslrootcert`. `None` accepts any server that holds the key of its certificate.
     pub(super) roots: Option<Vec<CertificateDer<'static>>>,
     pub(super) checks_name: bool,
+    pub(super) must_bind: bool,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -128,6 +140,15 @@ impl ServerCertVerifier for Verifier {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if self.must_bind
+            && !BINDING.contains(&parse(der)?.signature_algorithm.algorithm.to_id_string().as_str())
+        {
+            return Err(Error::General(
+                "this program has no channel binding for a certificate that is signed with RSA-PSS, EdDSA or ECDSA \
+                 with SHA-512: in place of channel_binding=require, prove the server with sslmode=verify-full"
+                    .to_owned(),
+            ));
+        }
         let Some(roots) = &self.roots else { return Ok(ServerCertVerified::assertion()) };
         let (own, host) = (parse(der)?, host.to_str());
         let host = host.trim_end_matches('.');

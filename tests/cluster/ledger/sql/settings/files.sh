@@ -23,6 +23,12 @@ issue holder holder root 2 > holder.crt
 issue server unused root 2 "subjectAltName=DNS:*.db.test,DNS:db.test,IP:$1" > modern.crt
 issue server db.test root -1 > expired.crt
 issue server db.test root 2 extendedKeyUsage=clientAuth > for-clients.crt
+openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-521 -out p-521.key
+openssl genpkey -algorithm RSA-PSS -out pss.key
+self_signed p-521 db.test
+self_signed pss db.test
+openssl req -x509 -newkey rsa:2048 -nodes -keyout pss-signed.key -subj /CN=db.test -sigopt rsa_padding_mode:pss \
+  -out pss-signed.crt
 # below FILE EXTENSION... makes a chain whose middle has these extensions.
 below() (
   file=$1
@@ -47,3 +53,14 @@ openssl pkey -in holder.key -aes128 -passout pass:word -out locked.key
 printf '%s\n' '[other]' port=1 '[shop]' '# The first value counts.' "host=$1" port=5433 port=1 dbname=shop user=app \
   > services/.pg_service.conf
 cp services/.pg_service.conf services/pg_service.conf
+
+printf '%s\n' '[ca]' default_ca=own '[own]' database=index default_md=sha256 default_crl_days=2 > ca.cnf
+touch index
+openssl ca -config ca.cnf -gencrl -cert root.crt -keyfile root.key | cat root.crt - > with-list.crt
+marked() { printf '\357\273\277'; cat "$1"; }
+marked root.crt > marked.crt
+tail -1 passwords/.pgpass | marked - > marked.pgpass
+tail -n +3 services/.pg_service.conf | marked - > marked.conf
+printf '# caf\351\n' | cat - passwords/.pgpass > latin.pgpass
+openssl pkey -in holder.key -outform DER -out holder.der
+truncate -s 3G huge

@@ -20,7 +20,7 @@ use utoipa::ToSchema;
 pub(crate) struct Check {
     #[command(flatten)]
     db: Db,
-    /// Execute all blocks again, which also proves past values and who wrote each
+    /// Fail for a copy that begins with a checkpoint, since its blocks cannot be executed again
     #[arg(long)]
     replay: bool,
     /// Do not compare the copy's last block with the gateways'
@@ -61,7 +61,11 @@ pub(super) fn run(context: &Context, asked: &Check) -> Result {
     let (location, mut steps) = (asked.db.location(trust.ledger())?, Steps::new(context.output));
     let check = || {
         let copy = LedgerCopy::reader(&location, trust.ledger())?;
-        copy.check(&trust, asked.replay, &mut |things, done, all| steps.at("checking", things, done, all))
+        let report = copy.check(&trust, &mut |things, done, all| steps.at("checking", things, done, all))?;
+        match report.head.base.get() {
+            base @ 1.. if asked.replay => Err(Error::NoReplay(base)),
+            _ => Ok(report),
+        }
     };
     let report = despite_silence(context.output, check).map_err(|error| match error {
         // A changed id must not pass for a mere mistake of the user.
@@ -86,7 +90,7 @@ pub(super) fn run(context: &Context, asked: &Check) -> Result {
         history: report.history,
         transactions: report.transactions,
         entries: report.entries,
-        replayed: asked.replay,
+        replayed: report.head.base == Seq::ZERO,
         incomplete_topics: report.incomplete_topics,
         first_incomplete: report.first_incomplete.iter().map(|topic| Bytes::of(topic)).collect(),
         compared: compared.is_ok(),
@@ -132,13 +136,11 @@ fn text(checked: &Checked, report: &Report, compared: Result<(), String>) -> Str
         format!(
             "PASS  {keys} keys, {transactions} transactions and {entries} entries are what the members signed"
         ),
-        match (checked.replayed, base) {
-            (true, _) => format!("PASS  executing all blocks gives the {history} rows of history"),
-            (false, 0) => "SKIP  past values outside kv, and who wrote them: add --replay".to_owned(),
-            (false, _) => {
-                let why = "only a copy from block 1 can be replayed";
-                format!("SKIP  past values of the base and outside kv, and who wrote them: {why}")
-            }
+        if checked.replayed {
+            format!("PASS  executing all blocks gives the {history} rows of history")
+        } else {
+            let why = "only a copy from block 1 can be replayed";
+            format!("SKIP  past values of the base and outside kv, and who wrote them: {why}")
         },
         match (compared, checked.blocks_behind) {
             (Ok(()), Some(0)) => "PASS  the gateways have the same last block, and none after it".to_owned(),
@@ -154,7 +156,7 @@ fn text(checked: &Checked, report: &Report, compared: Result<(), String>) -> Str
     if report.incomplete_topics > 0 {
         let names: Vec<String> = report.first_incomplete.iter().map(|topic| quoted(topic)).collect();
         lines.push(format!(
-            "WARN  {} topics lack their entries from before block {base}: {}",
+            "SKIP  the entries of {} topics from before block {base}, which the copy lacks: {}",
             report.incomplete_topics,
             names.join(", ")
         ));

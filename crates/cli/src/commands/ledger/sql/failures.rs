@@ -18,6 +18,8 @@ const SESSIONS: usize = 3;
 pub(super) enum Stop {
     Copy(Error),
     Ledger(ClientError),
+    /// A new copy cannot begin with block 1, and the user has allowed no other start.
+    Late(ClientError),
 }
 
 impl From<Error> for Stop {
@@ -38,6 +40,7 @@ impl Stop {
         match self {
             Self::Copy(error) => error.may_pass().then(|| format!("the database: {error}")),
             Self::Ledger(error) => may_pass(error).then(|| error.to_string()),
+            Self::Late(_) => None,
         }
     }
 
@@ -45,17 +48,26 @@ impl Stop {
         let error = match self {
             Self::Copy(error) => return failure(location, error),
             Self::Ledger(error) => error,
+            Self::Late(error) => {
+                return Failure::from(error)
+                    .what("a new copy cannot have the whole history")
+                    .why("the gateways lack block 1, as after pruning or a reopening")
+                    .only_fix(
+                        "begin with their last checkpoint, without earlier history: add --from-checkpoint",
+                    )
+                    .fix("or ask a replica that keeps all blocks: --endpoint URL");
+            }
         };
         if matches!(error, ClientError::OtherLedger { .. }) || is_replaced(client).await {
             Failure::new(ErrorCode::WrongLedger)
                 .what("the gateways now serve another ledger")
                 .why("the ledger was reopened or replaced, and a copy holds one ledger")
-                .fix(format!("name the new genesis, and {NEW_COPY}; keep {location} as an archive"))
+                .fix(format!("name the new genesis, and {NEW_COPY} and --from-checkpoint; keep {location} as an archive"))
         } else if error.is_pruned() {
             Failure::from(error)
                 .what("the replicas have removed the next block of the copy")
                 .why("a copy is one unbroken run of blocks")
-                .only_fix(format!("{NEW_COPY}; keep {location} as an archive, and ask it with --offline"))
+                .only_fix(format!("{NEW_COPY} and --from-checkpoint; keep {location} as an archive, and ask it with --offline"))
                 .fix("or ask a replica that keeps all blocks: --endpoint URL")
         } else if matches!(error, ClientError::MayNotRead(_)) {
             Failure::from(error)
@@ -169,6 +181,43 @@ pub(super) fn failure(location: &Location, error: Error) -> Failure {
             ErrorCode::BadInput,
             "--at does not fit the SQL".to_owned(),
             "name state in the query itself, without a schema; write your own view as: with NAME as (select ...)".to_owned(),
+        ),
+        Error::NoState => (
+            ErrorCode::BadInput,
+            "--at does not fit the SQL".to_owned(),
+            "leave out --at; limit the other views by their column height or time".to_owned(),
+        ),
+        Error::Stale(_) => (
+            ErrorCode::NotFound,
+            "the copy does not reach that far".to_owned(),
+            "leave out --offline to catch up, or --at to see the copy's last state".to_owned(),
+        ),
+        Error::Late(_) => (
+            ErrorCode::NotFound,
+            "the answer could lack rows".to_owned(),
+            "to ask only about what the copy has, add --from-checkpoint".to_owned(),
+        ),
+        Error::NoLifetimes => (
+            ErrorCode::NotFound,
+            "the answer could lack requests".to_owned(),
+            format!("{NEW_COPY}; or ask without request, or for one contract: where app = 'NAME'"),
+        ),
+        Error::Time(_) => (
+            ErrorCode::BadInput,
+            "the SQL would select the wrong rows".to_owned(),
+            "write a time as '2027-01-15', '2027-01-15T18:00+01:00' or datetime('now', '-1 day'); \
+             datetime(X) turns a field that is no time into null".to_owned(),
+        ),
+        Error::Rounded(_) => (
+            ErrorCode::BadInput,
+            "the SQL would give a rounded number".to_owned(),
+            "read and compare the digits as text, with value or json->'NAME', or compute in PostgreSQL; \
+             printf('%.6E', X) shows an estimate".to_owned(),
+        ),
+        Error::Standby(_) => (
+            ErrorCode::BadInput,
+            format!("{location} is a hot standby"),
+            "name the primary in --db; a standby answers queries without --at, from a role that is no superuser".to_owned(),
         ),
         Error::NotAQuery => (
             ErrorCode::BadInput,

@@ -3,7 +3,7 @@
 use super::Db;
 use super::failures::{Stop, may_pass};
 use super::health::Health;
-use super::start::Source;
+use super::start::{Source, Start};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Steps;
@@ -67,7 +67,7 @@ pub(crate) const SQL_FOLLOW: Document<Following> = Document::new("sql.follow");
 struct Service<'a> {
     source: Source<'a>,
     location: Location,
-    from_checkpoint: bool,
+    start: Start,
     health: Health,
     metrics: Option<SocketAddr>,
     /// Heights that were the newest, each with the time by which it was.
@@ -89,7 +89,7 @@ pub(super) fn run(context: &Context, asked: &Follow) -> Result {
         let mut service = Service {
             source: Source { runtime: &runtime, client: &client, output: context.output },
             location: asked.db.location(client.trust().ledger())?,
-            from_checkpoint: asked.from_checkpoint,
+            start: if asked.from_checkpoint { Start::Checkpoint } else { Start::Genesis },
             health,
             metrics,
             currents,
@@ -212,7 +212,7 @@ impl Service<'_> {
             self.look_at(&mut copy)?;
         }
         copy.try_write()?;
-        let follower = self.source.follower(copy, self.from_checkpoint)?;
+        let follower = self.source.follower(copy, self.start)?;
         self.has_followed = true;
         self.source.output.note(format!(
             "following from block {} into {}",

@@ -2,7 +2,7 @@
 
 use super::failures::{Silences, Stop, despite_silence, failure};
 use super::moment;
-use super::start::Source;
+use super::start::{Source, Start};
 use super::{Db, parsed};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
@@ -13,7 +13,7 @@ use crate::runtime;
 use crate::schema::{ListDocument, Time};
 use clap::Args;
 use quorate_api::json::Bytes;
-use quorate_sql::{At, Cell, Error, Head, LedgerCopy, Location, Page};
+use quorate_sql::{At, Cell, Error, Head, LedgerCopy, Location, Page, Question};
 use quorate_types::{ErrorCode, LedgerId, Seq};
 use serde::Serialize;
 use std::cell::OnceCell;
@@ -45,6 +45,11 @@ pub(crate) struct Query {
     /// Ask the copy as it is, without any gateway
     #[arg(long)]
     offline: bool,
+    /// Accept a copy that begins with a checkpoint, and answers without the earlier history
+    ///
+    /// A new copy then begins with the last checkpoint if the gateways have removed block 1.
+    #[arg(long)]
+    from_checkpoint: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -78,16 +83,17 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
     let output = context.output;
     let sql = if asked.sql == "-" { crate::values::read_text(Path::new("-"))? } else { asked.sql.clone() };
     let (ledger, location) = match &asked.db.db {
-        _ if !asked.offline => {
-            catch_up(context, &asked.db).map(|(ledger, location)| (Some(ledger), location))?
-        }
+        _ if !asked.offline => catch_up(context, asked).map(|(ledger, location)| (Some(ledger), location))?,
         // Whoever may only read a database need not know its ledger.
         Some(db) if context.global.genesis.is_none() => (None, parsed(db.clone())?),
         _ => context.ledger().and_then(|ledger| Ok((Some(ledger), asked.db.location(ledger)?)))?,
     };
-    // An answer that may mislead needs its warning in a script too.
-    let warn = |text: &str| output.loud().note(format!("warning: {text}"));
-    let mut looks_for_rounding = location.is_file();
+    let question = Question {
+        sql: &sql,
+        at: asked.at,
+        is_current: !asked.offline,
+        from_checkpoint: asked.from_checkpoint,
+    };
     let (names, headings, mut list) = (OnceCell::new(), OnceCell::new(), None);
     let mut print = |head: &Head, shown: Seq, page: Page<'_>| {
         let names: &Vec<String> = names.get_or_init(|| distinct(page.columns));
@@ -96,19 +102,7 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
                 output.note(format!("the copy ends at block {}, of {}", head.height, time(head.time.0)));
             }
             if let Some(At::Time(at)) = asked.at {
-                let (at, known) = (at.0, head.confirmed_ms.unwrap_or(0).max(head.time.0));
-                match shown {
-                    Seq::ZERO => {
-                        warn(&format!("state is empty, since the ledger had no block at {}", time(at)))
-                    }
-                    _ if asked.offline && at > known => {
-                        warn(&format!("the copy may lack blocks from before {}", time(at)));
-                    }
-                    _ => output.note(format!("state shows {}, after block {shown}", time(at))),
-                }
-            }
-            for warning in gaps(head, &sql).iter().chain(page.warnings) {
-                warn(warning);
+                output.note(format!("state shows {}, after block {shown}", time(at.0)));
             }
             let head = Answered {
                 columns: names.clone(),
@@ -121,15 +115,11 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
             let headings: &Vec<&str> = headings.get_or_init(|| names.iter().map(String::as_str).collect());
             Listing::new(output, &SQL_QUERY, &head, headings)
         });
-        if looks_for_rounding && page.rows.iter().flatten().any(may_be_rounded) {
-            looks_for_rounding = false;
-            warn("SQLite may have rounded a large number: only its integers below 2^63 are exact");
-        }
         let document = |row: &Vec<Cell>| Row(names.iter().cloned().zip(row.iter().map(in_json)).collect());
         list.page(page.rows, document, |row| row.iter().map(in_text).collect());
     };
     let answered = despite_silence(output, || {
-        match LedgerCopy::reader(&location, ledger)?.query(&sql, asked.at, &mut print) {
+        match LedgerCopy::reader(&location, ledger)?.query(question, &mut print) {
             // Another session would print the first rows again.
             Err(Error::Silent(why)) if names.get().is_some() => Err(Error::Away(why)),
             done => done,
@@ -140,32 +130,9 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
     Ok(())
 }
 
-/// What the copy lacks, and an answer to `sql` may need.
-fn gaps(head: &Head, sql: &str) -> Vec<String> {
-    let mut gaps = Vec::new();
-    if head.base != Seq::ZERO {
-        gaps.push(format!(
-            "the copy begins with the state after block {}: it lacks earlier changes, their senders and times, \
-             and perhaps earlier entries of topics",
-            head.base
-        ));
-    }
-    if !head.shows_lifetimes() && sql.to_lowercase().contains("activity") {
-        gaps.push(
-            "this copy has layout 1, so it does not show who gave a key its lifetime; a new copy does"
-                .to_owned(),
-        );
-    }
-    gaps
-}
-
-/// Whether `cell` is a floating-point number so large that it may lack the last digits of an integer.
-fn may_be_rounded(cell: &Cell) -> bool {
-    matches!(cell, Cell::Number(text) if text.parse::<f64>().is_ok_and(|number| number.abs() >= 2_f64.powi(53)))
-}
-
 /// Returns once the copy has all that was committed before this call.
-fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
+fn catch_up(context: &Context, asked: &Query) -> Result<(LedgerId, Location)> {
+    let start = if asked.from_checkpoint { Start::Earliest } else { Start::Genesis };
     let or_offline = |failure: Failure| match failure.code {
         ErrorCode::Unreachable
         | ErrorCode::NoQuorum
@@ -178,13 +145,13 @@ fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
     let runtime = runtime::new(0)?;
     let done = runtime.block_on(context.client(None)).and_then(|client| {
         let ledger = client.trust().ledger();
-        let location = db.location(ledger)?;
+        let location = asked.db.location(ledger)?;
         let patience =
             if context.global.has_timeout_option { context.global.timeout } else { FOLLOWER_PATIENCE };
         let source = Source { runtime: &runtime, client: &client, output: context.output };
         let (mut races, mut silences) = (1, Silences::default());
         let reached = loop {
-            match reach(&source, &location, patience) {
+            match reach(&source, &location, start, patience) {
                 Err(Stop::Copy(Error::Overtaken)) if races < RACES => races += 1,
                 Err(Stop::Copy(error)) if silences.allow(context.output, &error) => {}
                 done => break done,
@@ -199,7 +166,7 @@ fn catch_up(context: &Context, db: &Db) -> Result<(LedgerId, Location)> {
     done.map_err(or_offline)
 }
 
-fn reach(source: &Source<'_>, location: &Location, patience: Duration) -> Result<(), Stop> {
+fn reach(source: &Source<'_>, location: &Location, start: Start, patience: Duration) -> Result<(), Stop> {
     let Source { runtime, client, output } = *source;
     let mut copy = LedgerCopy::writer(location, client.trust().ledger())?;
     let (asked_ms, wanted) =
@@ -226,7 +193,7 @@ fn reach(source: &Source<'_>, location: &Location, patience: Duration) -> Result
     }
     drop(steps);
     let lacks_lock = copy.lacks_lock();
-    let (mut follower, mut steps) = (source.follower(copy, false)?, Steps::new(output));
+    let (mut follower, mut steps) = (source.follower(copy, start)?, Steps::new(output));
     let (first, mut blocks) = (follower.height(), source.blocks(&follower));
     while follower.committed() < wanted {
         let block = blocks.blocking_recv().expect("the task ends only with its receiver");

@@ -18,6 +18,15 @@ const DOWNLOADS: usize = 3;
 /// How many verified blocks wait for the follower.
 const WAITING_BLOCKS: usize = 8;
 
+/// Where a new copy may begin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Start {
+    Genesis,
+    /// With the last checkpoint if the gateways have removed block 1.
+    Earliest,
+    Checkpoint,
+}
+
 /// A follower's calls block, so it runs outside the runtime of its client.
 pub(super) struct Source<'a> {
     pub(super) runtime: &'a Runtime,
@@ -27,7 +36,7 @@ pub(super) struct Source<'a> {
 
 impl Source<'_> {
     /// The caller must hold the lock of `copy`.
-    pub(super) fn follower(&self, mut copy: LedgerCopy, skips_history: bool) -> Result<Follower, Stop> {
+    pub(super) fn follower(&self, mut copy: LedgerCopy, start: Start) -> Result<Follower, Stop> {
         let mut steps = Steps::new(self.output);
         if copy.head()?.is_some() {
             return Ok(Follower::resume(copy, &self.client.trust(), &mut |done, all| {
@@ -35,8 +44,9 @@ impl Source<'_> {
             })?);
         }
         // A copy never gets what it has skipped. A block that is on its way is an error here, which a follower outlasts.
-        let has_all_blocks = !skips_history
+        let has_all_blocks = start != Start::Checkpoint
             && match self.runtime.block_on(self.client.block(1)) {
+                Err(error) if error.is_pruned() && start == Start::Genesis => return Err(Stop::Late(error)),
                 Err(error) if error.is_pruned() => false,
                 Ok(_) | Err(ClientError::NotFound(_)) => true,
                 Err(error) => return Err(error.into()),
@@ -51,8 +61,10 @@ impl Source<'_> {
                     tries += 1
                 }
                 // A young ledger has no checkpoint.
-                Err(Stop::Ledger(ClientError::NotFound(_) | ClientError::Pruned(_))) if skips_history => {
-                    return self.follower(copy, false);
+                Err(Stop::Ledger(ClientError::NotFound(_) | ClientError::Pruned(_)))
+                    if start == Start::Checkpoint =>
+                {
+                    return self.follower(copy, Start::Earliest);
                 }
                 done => break done?,
             }
@@ -67,7 +79,10 @@ impl Source<'_> {
         for topic in base.topics() {
             let (topic, length) = topic?;
             if !self.add_entries(&mut base, &topic, length)? {
-                self.output.note(format!("warning: no gateway has all of the topic {}, so the copy lacks its first {length} entries", quoted(&topic)));
+                self.output.note(format!(
+                    "no gateway has all of the topic {}, so the copy lacks its first {length} entries",
+                    quoted(&topic)
+                ));
             }
         }
         Ok(base.finish()?)
