@@ -81,6 +81,7 @@ mod reopen;
 mod runtime;
 mod safe_files;
 mod schema;
+mod table;
 mod text_files;
 mod transaction_file;
 mod values;

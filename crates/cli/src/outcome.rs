@@ -1,6 +1,6 @@
 //! Submits transactions and reports their outcomes, for all commands that write.
 
-use crate::checks::{has_keys, named};
+use crate::checks::named;
 use crate::context::Context;
 use crate::denial;
 use crate::escape::{quoted, shell_word, shown};
@@ -71,13 +71,6 @@ pub(crate) struct Committed {
 
 /// Signs and submits operations, and waits for their outcome. Writes the receipt if `--receipt`
 /// names a file. Fails unless the outcome is `Committed`.
-pub(crate) async fn write(context: &Context, write: &Write, operations: Operations) -> Result<Committed> {
-    let client = context.client(Some(write.valid_for)).await?;
-    has_keys(&client).await?;
-    write_with(context, &client, write, operations).await
-}
-
-/// Like [`write()`], for a command that has a client already.
 pub(crate) async fn write_with(
     context: &Context,
     client: &Client,

@@ -6,7 +6,7 @@ use quorate_types::StateKey;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::process::{Child, Stdio};
-use support::harness::{Net, Place, signal, until};
+use support::harness::{Net, Place, signal, until, words};
 
 const ALONE: [&str; 3] = ["-n", "1", "--allow-crash-only"];
 
@@ -66,7 +66,7 @@ fn a_list_is_imported_exactly_and_a_bad_line_ends_an_import() {
     write(&net, "odd.json", Value::from_iter(odd).to_string());
     check(&place, &net.json(&["kv", "import", "odd.json"]));
     let keys = column(&net, &["kv", "list"], "key");
-    for format in ["plain", "json", "jsonl"] {
+    for format in ["json", "jsonl", "records"] {
         write(&net, "list", net.run(&["-o", format, "kv", "list"]).stdout);
         keys.iter().for_each(|key| drop(net.json(&["kv", "put", key.as_str().unwrap(), "other"])));
         assert_eq!(net.json(&["kv", "import", "list"])["count"], 5);
@@ -89,13 +89,31 @@ fn a_list_is_imported_exactly_and_a_bad_line_ends_an_import() {
     let times = column(&net, &["kv", "list", "--prefix", "t/"], "expires");
     assert_eq!(times.iter().map(hours_later).collect::<Vec<_>>(), [0, 2]);
 
+    // An export keeps the lifetimes, or is no input.
+    for (format, is_input) in
+        [("json", true), ("jsonl", true), ("records", true), ("plain", false), ("csv", false)]
+    {
+        write(&net, "list", net.run(&["-o", format, "kv", "list", "t/"]).stdout);
+        match is_input {
+            true => assert_eq!(net.json(&words("kv import list"))["count"], 2),
+            false => {
+                assert!(net.fail(&words("kv import list"), 1)["fix"].to_string().contains("-o json kv list"))
+            }
+        }
+        let times = column(&net, &["kv", "list", "t/"], "expires");
+        assert_eq!(times.iter().map(hours_later).collect::<Vec<_>>(), [0, 2], "{format}");
+    }
+
     // The keys fill several transactions, and each is written twice.
     let rows: String = (0..3_000).map(|row| format!("n/{:04},{row}\n", row % 1_500)).collect();
     let file = |size| format!("key,value\n{rows}big,{}\nz,last\n", "x".repeat(size));
     write(&net, "keys.csv", file(300_000));
-    let dry = net.fail(&["kv", "import", "keys.csv", "--dry-run"], 1);
+    let repeated = net.fail(&words("kv import keys.csv --dry-run"), 1);
+    assert_eq!(repeated["what"], "line 1502 of keys.csv cannot be used");
+    let dry = net.fail(&words("kv import keys.csv --dry-run --allow-repeats"), 1);
     assert!(column(&net, &["kv", "list", "--prefix", "n/"], "key").is_empty());
-    let (summary, error) = stopped(&place, start(&net, "--timeout 60s kv import keys.csv"), 1);
+    let (summary, error) =
+        stopped(&place, start(&net, "--timeout 60s kv import keys.csv --allow-repeats"), 1);
     assert_eq!([&dry["what"], &error["what"]], ["line 3002 of keys.csv cannot be used"; 2]);
     assert_eq!([&summary["count"], &summary["resume_from"]], [3_000, 3_002]);
     assert_eq!(summary["repeated"], 1_500);
@@ -131,7 +149,7 @@ fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
     // The replica is frozen from before the first transaction until after the signal, so that the
     // import cannot end first. Only a pipe can hold the command back, and only --from-part sorts one.
     let interrupted = |input: &str| {
-        let mut child = start(&net, "--timeout 60s kv import - --from-part 1");
+        let mut child = start(&net, "--timeout 60s kv import - --from-part 1 --allow-repeats");
         send(&child, input);
         net.succeed(&["testnet", "pause", "0"]);
         drop(child.stdin.take());
@@ -146,6 +164,9 @@ fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
     };
 
     let whole = input("a/", "");
+    write(&net, "keys.csv", &whole);
+    let (summary, error) = stopped(&place, start(&net, "kv import keys.csv"), 1);
+    assert!(summary["count"] == 0 && error["fix"].to_string().contains("--allow-repeats"), "{error}");
     let (summary, error) = interrupted(&whole);
     assert!(summary["unit"] == "part" && summary["resume_from"].as_u64() > Some(1), "{summary}");
     follow(&net, &error, "go on", &whole);
@@ -156,7 +177,8 @@ fn a_sorted_import_goes_on_from_its_part_or_its_bad_line() {
     let (summary, _) = interrupted(&bad);
     assert!(summary["count"] != 0 && summary["resume_from"] == 1, "{summary}");
     write(&net, "keys.csv", bad);
-    let (summary, error) = stopped(&place, start(&net, "--timeout 60s kv import keys.csv"), 1);
+    let (summary, error) =
+        stopped(&place, start(&net, "--timeout 60s kv import keys.csv --allow-repeats"), 1);
     assert_eq!([&summary["count"], &summary["resume_from"]], [4_000, 4_002]);
     assert_eq!(summary["repeated"], 2_000);
     assert_eq!(error["what"], "line 4002 of keys.csv cannot be used");
@@ -220,6 +242,49 @@ fn lines_are_appended_once_and_in_order_whatever_stops_the_command() {
     follow(&net, &error, "if it has committed", "one\ntwo\nthree\n");
     assert_eq!(entries(&net, "log"), ["one", "two", "three"]);
     assert!(!has_pending(&place));
+}
+
+#[test]
+fn a_prefix_is_removed_only_with_its_option() {
+    let place = Place::new();
+    let net = place.testnet(&ALONE);
+    let rows = String::from_iter((0..2_100).map(|row| format!("air/{row},x\n")));
+    write(&net, "keys.csv", format!("key,value\n{rows}air,x\nair0,x\n"));
+    net.json(&words("--timeout 60s kv import keys.csv"));
+    for line in
+        ["kv delete air/", "kv delete air/*", "kv delete --prefix air/*", "kv get air/", "kv get air/*"]
+    {
+        assert!(net.fail(&words(line), 3)["fix"].to_string().contains("--prefix=air/\""), "{line}");
+    }
+    net.fail(&["kv", "delete", "--prefix", ""], 2);
+    net.succeed(&words("key new --out stranger.pem"));
+    let refused = net.fail(&words("--key stranger.pem kv delete --prefix air/"), 8);
+    assert!(refused["what"].as_str().unwrap().starts_with("stopped after 0 keys"), "{refused}");
+
+    // A key may be removed twice, even if others begin with its name.
+    net.json(&words("kv delete air/1"));
+    let again = net.run(&words("kv delete air/1"));
+    assert!(again.status.success() && String::from_utf8_lossy(&again.stderr).contains("was not set"));
+    let watch = net.run(&words("kv watch air/1 --from-block 1 --once"));
+    assert!(String::from_utf8_lossy(&watch.stderr).contains("kv watch --prefix=air/1"), "{watch:?}");
+
+    for (options, count) in [("--dry-run", 2_099), ("", 2_099), ("--consistency local", 0)] {
+        let done = net.json(&words(&format!("--timeout 60s kv delete --prefix air/ {options}")));
+        check(&place, &done);
+        assert_eq!(done["count"], count, "{options}");
+    }
+    assert_eq!(column(&net, &["kv", "list"], "key"), ["air", "air0"]);
+}
+
+#[test]
+fn a_pipe_of_records_is_refused_before_its_end() {
+    let place = Place::new();
+    let net = place.testnet(&ALONE);
+    let child = start(&net, "kv import - --records --key-column id");
+    let mut pipe = child.stdin.as_ref().unwrap();
+    pipe.write_all(b"id,note\na,").unwrap();
+    assert!(pipe.write_all(&vec![b'x'; 16 << 20]).is_err(), "the command has read all of the line");
+    assert!(stopped(&place, child, 1).1["why"].as_str().unwrap().contains("longer than"));
 }
 
 /// Whether a command has recorded a transaction whose outcome it does not know.

@@ -11,7 +11,7 @@ fn the_commands_of_the_recipes_run() {
         include_str!("../../../docs/develop/recipes.md"),
         include_str!("../../../docs/develop/import-export.md"),
     ];
-    run_page(&net, &pages.concat(), 18);
+    run_page(&net, &pages.concat(), 19);
     let read = |name| std::fs::read_to_string(net.dir().join(name)).unwrap();
     assert_eq!(read("reports.txt").lines().count(), 1);
     assert_eq!(read("stored.txt"), "from the second holder\n");

@@ -45,9 +45,8 @@ fn records_go_in_whole_or_not_at_all_and_come_out_as_tables() {
     ];
     assert_eq!(printed(&net, "-o csv kv list"), rows.join("\r\n"));
     write(&net, "list.csv", rows.join("\r\n"));
-    assert!(net.fail(&words("kv import list.csv --dry-run"), 1)["why"].to_string().contains("apostrophe"));
-    let quiet = net.run(&words("-q kv import list.csv --records --key-column key --dry-run"));
-    assert_eq!(String::from_utf8(quiet.stderr).unwrap().matches("keeps an apostrophe").count(), 1);
+    let refused = net.fail(&words("kv import list.csv --records --key-column key --dry-run"), 1);
+    assert!(refused["why"].to_string().contains("apostrophe"), "{refused}");
     assert_eq!(printed(&net, "-o csv kv list none"), "KEY,REVISION,VALUE\r\n");
     assert_eq!(printed(&net, "-o csv history none"), "WRITE,TIME,HOW,NAME,KEY,VALUE\r\n");
     for (line, field, end) in [

@@ -32,7 +32,7 @@ pub(crate) fn exchanged() -> Vec<(&'static str, Vec<u8>)> {
         declarations: Vec::new(),
     };
     vec![
-        ("clients", format!("# shops\nann {one}\nbob {two} frozen since block 3\n").into()),
+        ("clients", format!("# shops\nann,{one}\nbob,{two},frozen since block 3\n").into()),
         (
             "clients-csv",
             format!("name;key;status\r\n\"Größe, \"\"A\"\"\";{one};\r\nbob;{two};removed\r\n").into(),
@@ -49,13 +49,13 @@ pub(crate) fn exchanged() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// One input of each format. The first byte, zero, lets the command detect the format.
+/// One input of each format. The first byte selects the options; zero selects none.
 pub(crate) fn imported() -> Vec<(&'static str, Vec<u8>)> {
     vec![
         ("csv", "\0key,value\r\na,\"1,\"\"2\"\"\n3\"\r\ngröße,\r\n".into()),
-        ("spreadsheet", "\0\u{feff}sep=;\nTitle\n\nid;name;Key;Value\n1;x;a;b\n;;;\n".into()),
+        ("spreadsheet", "\0\u{feff}sep=;\nTitle\n\n;;Key;Value\n1;x;a;b\n;;;\n".into()),
         ("utf16", [vec![0], utf16("key\tvalue\r\n😀\t1\r\n")].concat()),
-        ("list", "\0KEY\tVALUE\tREVISION\na\t0xff\t3.0\n\"b\\n\"\t2\t4.1\n".into()),
+        ("numbers", "Nid,port,kg\n1,Oslo,.5\n1,Kiel,\"-1,234.5e3\"\n2,Kiel,NA\n".into()),
         (
             "json",
             concat!("\0", r#"{"entries":[{"key":"a\u00e4","value":{"hex":"ff"},"expires_ms":5}]}"#).into(),

@@ -244,11 +244,13 @@ fn writes(net: &Net<'_>) {
     std::fs::write(net.path("keys.csv"), "key,value\nc,4\nc,5\n").unwrap();
     for line in [
         "kv put a 1",
-        "kv import keys.csv",
+        "kv import keys.csv --allow-repeats",
         "topic append lines --lines keys.csv",
         "kv cas a 2 --expect 1",
         "kv put gone 1",
         "kv delete gone",
+        "kv put gone/1 1",
+        "kv delete --prefix gone/",
         "tx submit --file put.json",
         "tx cancel 77 0",
         "topic append log entry",
@@ -265,6 +267,7 @@ fn writes(net: &Net<'_>) {
     let lines: Vec<_> = lines.as_array().unwrap().iter().map(|found| text(&found["entry"])).collect();
     assert_eq!(lines, ["key,value", "c,4", "c,5"]);
     assert_eq!(net.through(&net.honest.join(","), &format!("kv get gone {CLIENT}")).status.code(), Some(3));
+    assert_eq!(net.truth("kv list gone/")["entries"], json!([]));
     let kept = net.json(&format!("tx submit --file put.json --dry-run {CLIENT}"));
     assert_eq!(
         net.json(&format!("tx status {} --wait {CLIENT}", text(&kept["txid"])))["outcome"],

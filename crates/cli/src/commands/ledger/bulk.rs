@@ -1,17 +1,15 @@
 //! `quorate kv import` and `quorate topic append --lines`: write a stream of records, many in each
 //! transaction.
 
-mod csv;
+mod cells;
 mod documents;
 mod entry;
 mod feed;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
-mod guesses;
 mod input;
 mod json;
 mod layout;
-mod listed;
 mod numbers;
 mod objects;
 mod outlet;
@@ -21,7 +19,6 @@ mod repeats;
 mod report;
 mod rows;
 mod sealer;
-mod source;
 mod spool;
 #[cfg(test)]
 mod tests;
@@ -33,6 +30,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::options::duration;
 use crate::output::Output;
+use crate::table::Source;
 use clap::{Args, value_parser};
 pub(super) use documents::DOCUMENTS;
 use input::{Content, Reading};
@@ -40,8 +38,8 @@ use quorate_types::rules;
 use quorate_types::time::millis;
 use reader::{Job, Order};
 use report::Report;
+pub(super) use report::failure_of;
 use sealer::Sealer;
-use source::Source;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use twice::Kept;
@@ -124,8 +122,8 @@ pub(super) async fn import(context: &Context, asked: Import) -> Result {
 
 /// Opens the input of an import that must write nothing if any of its records is bad.
 async fn checked(context: &Context, asked: &Import, sealer: Option<Sealer>) -> Result<Source> {
-    let (input, content) = (Kept::open(&asked.file)?, Content::Keys(asked.reading.clone()));
-    let job = Job { source: input.source()?, content, ttl: asked.ttl, order: Order::OfInput, sealer };
+    let ((input, source), content) = (Kept::open(&asked.file)?, Content::Keys(asked.reading.clone()));
+    let job = Job { source, content, ttl: asked.ttl, order: Order::OfInput, sealer };
     let [mut trial, mut report] = [true, false].map(|is_dry| Report::new(&job.source, &job.content, is_dry));
     // The import itself gives the same notes.
     let quiet = Context { output: Output { quiet: true, ..context.output }, ..context.clone() };

@@ -2,6 +2,7 @@
 
 mod documents;
 mod get;
+mod prefix;
 mod watch;
 
 use crate::checks::{has_keys, named};
@@ -11,19 +12,19 @@ use crate::commands::ledger::sealing::{Seal, WatchOpen};
 use crate::context::Context;
 use crate::failure::Result;
 use crate::options::duration;
-use crate::outcome::{Committed, Fence, Write, line, write};
+use crate::outcome::{Committed, Fence, Write, line, write_with};
 use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, next_after, some_keys};
 use crate::schema::{Document, Schema, Time, Written};
 use crate::values;
 use crate::watch::{EventId, Watch};
 use clap::Subcommand;
-use documents::{KV_CAS, KV_DELETE, KV_GET, KV_LIST, KV_PUT, KV_WATCH, ListedKey};
+use documents::{KV_CAS, KV_DELETE, KV_DELETE_PREFIX, KV_GET, KV_LIST, KV_PUT, KV_WATCH, ListedKey};
 use get::Get;
 use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::Name;
 use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::KvScan;
-use quorate_client::{Operation, v1};
+use quorate_client::{Operation, OperationOutput, v1};
 use quorate_types::time::millis;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -95,21 +96,30 @@ pub(crate) enum Kv {
         #[command(flatten)]
         write: Write,
     },
-    /// Remove a key
+    /// Remove a key, or all keys with a prefix
+    ///
+    /// A key that is not set is no error, unless its name ends like a prefix, as `air/` or `air/*` does,
+    /// and other keys begin with it.
+    ///
+    /// --prefix removes every such key that was set before the command began. One that is written
+    /// meanwhile may stay or go. If the command stops early, run it again.
     Delete {
         /// Key
-        name: OsString,
+        #[arg(required_unless_present = "prefix")]
+        name: Option<OsString>,
+        #[command(flatten)]
+        removal: prefix::Removal,
         #[command(flatten)]
         fence: Fence,
         #[command(flatten)]
         write: Write,
     },
-    /// Set many keys, from CSV, from JSON or from the output of `kv list`
+    /// Set many keys, from CSV or JSON
     ///
-    /// The command puts many keys into each transaction, so an import is not atomic. If a key is
-    /// repeated, its last value stays. At a bad line, everything before it is written, and nothing
-    /// after it. Whenever the command stops early, it says what is written and how to go on. With
-    /// --records, a bad line or a repeated key stops the command before it writes anything.
+    /// The command puts many keys into each transaction, so an import is not atomic. CSV needs the
+    /// heading key,value, or options that say what its columns are. At a bad line, everything before it
+    /// is written, and nothing after it. Whenever the command stops early, it says what is written and
+    /// how to go on. With --records, a bad line stops the command before it writes anything.
     #[command(after_help = "Examples:\n  quorate kv import prices.csv\n  quorate kv import stock.csv \
                             --key-column sku --value-column count\n  quorate kv import shipments.csv \
                             --records --key-column id --prefix shipment/\n  quorate -o json kv list > keys.json\n  \
@@ -188,12 +198,22 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
             });
             written.await.map(|committed| print(context, &KV_PUT, &committed))
         }
-        Kv::Delete { name, fence, write: how } => {
+        Kv::Delete { name: None, removal, write: how, .. } => {
+            prefix::delete(context, &removal, how.valid_for).await
+        }
+        Kv::Delete { name: Some(name), fence, write: how, .. } => {
             // Unlike the other writes, `kv delete` accepts an empty key, because an old ledger may
             // contain one.
-            let delete = Operation::Delete { key: name.into_vec() };
-            let written = write(context, &how, fence.before([delete])?);
-            written.await.map(|committed| print(context, &KV_DELETE, &committed))
+            let name = name.into_vec();
+            let operations = fence.before([Operation::Delete { key: name.clone() }])?;
+            let client = context.client(Some(how.valid_for)).await?;
+            has_keys(&client).await?;
+            let committed = write_with(context, &client, &how, operations).await?;
+            if committed.done.outputs().contains(&OperationOutput::Done { existed: false }) {
+                prefix::explain_absent(context, &client, &name).await?;
+            }
+            print(context, &KV_DELETE, &committed);
+            Ok(())
         }
         Kv::Cas {
             name,
@@ -291,6 +311,7 @@ async fn list(
 pub(super) const DOCUMENTS: &[Schema] = &[
     KV_CAS.schema(),
     KV_DELETE.schema(),
+    KV_DELETE_PREFIX.schema(),
     KV_GET.schema(),
     KV_LIST.schema(),
     KV_PUT.schema(),

@@ -37,8 +37,8 @@ pub(crate) enum Access {
     #[command(
         after_help = "Examples:\n  quorate client add shop qpk1... --role shop --key operator.pem\n  quorate client add \
                             --file clients.csv --key operator.pem\n\nThe file has a client on each line: \
-                            NAME,KEY. Spreadsheets save such files as CSV. It may have a title, headings \
-                            and further columns. A line that begins with # adds nobody."
+                            NAME,KEY. Spreadsheets save such files as CSV. It may have a title, and the \
+                            heading name,key. A line that begins with # adds nobody."
     )]
     Add {
         /// Name of the client
@@ -51,6 +51,8 @@ pub(crate) enum Access {
         /// already registered are skipped, even if they are frozen or have replaced their key
         #[arg(long, conflicts_with = "name")]
         file: Option<PathBuf>,
+        #[command(flatten)]
+        form: file::Form,
         /// Give this role to each new client, in the same proposal; may be repeated
         #[arg(long = "role", value_name = "ROLE")]
         roles: Vec<String>,
@@ -237,12 +239,12 @@ impl From<Registry> for RegistryMode {
 
 pub(crate) async fn run(context: &Context, command: Access) -> Result {
     match command {
-        Access::Add { name, public, file, roles, allow_same_name, wait } => {
+        Access::Add { name, public, file, form, roles, allow_same_name, wait } => {
             let list = match (name, public, file) {
                 (Some(name), Some(public), _) => {
                     file::List::of(vec![named_key(context, name, &public, |card| card.client)?])
                 }
-                (_, _, Some(file)) => file::read(&file)?,
+                (_, _, Some(file)) => file::read(&file, &form)?,
                 _ => unreachable!("clap requires a name with a key, or a file"),
             };
             add::run(&wait.onto(context), &list, &roles, allow_same_name).await

@@ -2,7 +2,8 @@
 //! `kv list`, but in base64.
 
 use super::record::{Record, Span};
-use super::source::{Fault, Source};
+use crate::escape::shell_word;
+use crate::table::{Column, Fault, Source, excerpt};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::ValueEnum;
 use serde_json::{Map, Value};
@@ -10,6 +11,8 @@ use serde_json::{Map, Value};
 const FORM: &str = r#"write each entry as kv list does: {"key": "colour", "value": "blue"}"#;
 /// The fields of our own entries. The ledger gives each key a new revision.
 pub(super) const FIELDS: [&str; 5] = ["key", "value", "expires", "expires_ms", "revision"];
+/// The fields that stand for a revision in etcd, and those that announce base64.
+const OF_OTHERS: [&str; 5] = ["create_revision", "mod_revision", "version", "base64", "encoding"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Base64 {
@@ -23,10 +26,11 @@ pub(super) enum Base64 {
 
 /// Reads the entry `number`. `base64` is what the user has said about the input so far.
 pub(super) fn record(
-    source: &mut Source,
+    source: &Source,
     number: u64,
     entry: Value,
     base64: &mut Option<Base64>,
+    ignored: &[Column],
 ) -> Result<Record, Fault> {
     let Value::Object(mut fields) = entry else { return Err(Fault::new("it is not an object", FORM)) };
     if base64.is_none() {
@@ -35,14 +39,31 @@ pub(super) fn record(
     let key = bytes(&mut fields, "key", *base64 == Some(Base64::All))?;
     let value = bytes(&mut fields, "value", matches!(base64, Some(Base64::All | Base64::Values)))?;
     let expires_ms = expiry(&fields)?;
-    leave_out(source, &fields, &FIELDS);
+    if base64.is_some() {
+        fields.retain(|name, _| !OF_OTHERS.contains(&name.as_str()));
+    }
+    refuse_others(&fields, &FIELDS, ignored)?;
     Ok(Record { span: Span::of(number), key, value, expires_ms })
 }
 
-/// Names those of `fields` that say something, and are not `known`.
-pub(super) fn leave_out(source: &mut Source, fields: &Map<String, Value>, known: &[&str]) {
-    let others = fields.iter().filter(|(name, value)| !value.is_null() && !known.contains(&name.as_str()));
-    source.leave_out("fields", others.map(|(name, _)| name.as_str()));
+/// Refuses `fields` that say something, and are neither `known` nor `ignored`. One may be a lifetime.
+pub(super) fn refuse_others(
+    fields: &Map<String, Value>,
+    known: &[&str],
+    ignored: &[Column],
+) -> Result<(), Fault> {
+    let is_lost = |(name, value): &(&String, &Value)| {
+        !known.contains(&name.as_str())
+            && !value.is_null()
+            && value.as_u64() != Some(0)
+            && !ignored.iter().any(|one| one.among(std::slice::from_ref(*name), "field").is_ok())
+    };
+    let lost = Vec::from_iter(fields.iter().filter(is_lost).map(|(name, _)| name.as_str())).join(",");
+    if lost.is_empty() {
+        return Ok(());
+    }
+    let fix = format!("to leave them out, pass --ignore {}", shell_word(lost.as_bytes()));
+    Err(Fault::new(format!("these fields would be lost: {}", excerpt(&lost)), fix))
 }
 
 /// Asks the user if `fields` suggest base64.

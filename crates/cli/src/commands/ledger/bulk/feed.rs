@@ -4,10 +4,10 @@ use super::outlet::{self, Handed};
 use super::reader::{Event, Job};
 use super::record::Span;
 use super::report::{Report, Stop};
-use super::source::Source;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::progress::Progress;
+use crate::table::Source;
 use quorate_client::Client;
 use quorate_types::{ErrorCode, limits};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -42,7 +42,7 @@ impl<'a> Listener<'a> {
                 self.note(&text);
                 self.report.notes.push(text);
             }
-            Event::Repeated(key) => self.report.repeat(key),
+            Event::Repeated => self.report.repeat(),
             Event::Expired => self.report.expired += 1,
             Event::Sorting(bytes_read) => self.draw(bytes_read, true),
             Event::PartsBegin { from, is_whole } => {

@@ -2,9 +2,9 @@
 
 use super::input::{Content, Input};
 use super::record::Record;
-use super::source::Source;
 use crate::escape::shown;
 use crate::failure::Failure;
+use crate::table::Source;
 use clap::Parser;
 use std::io::{Cursor, Read};
 
@@ -71,7 +71,7 @@ pub fn import(bytes: &[u8]) {
         "",
         "--format csv",
         "--format json",
-        "--format list",
+        "--no-heading --verbatim",
         "--from-line 3",
         "--from-entry 2",
         "--no-heading --separator ;",
@@ -82,6 +82,7 @@ pub fn import(bytes: &[u8]) {
     let options = match choice {
         b'R' => Some(&"--records --key-column id"),
         b'r' => Some(&"--records --key-column 2 --uneven-rows --prefix p/"),
+        b'N' => Some(&"--records --key-column id --key-column 2 --numbers 3"),
         _ => OPTIONS.get(usize::from(*choice) % (OPTIONS.len() + 1)),
     };
     read(input, || options.map_or_else(|| lines(1), |options| keys(options)));

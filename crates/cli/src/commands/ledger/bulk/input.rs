@@ -2,13 +2,12 @@
 
 use super::entry::Base64;
 use super::json::{self, Entries};
-use super::layout::{self, Choices, Table};
-use super::listed;
+use super::layout::{Choices, LIST_AS_JSON, Layout, NOT_FOR_RECORDS};
 use super::objects::Objects;
 use super::record::{Record, Span, Unit};
 use super::rows::Rows;
-use super::source::{Fault, Source};
 use crate::failure::{Failure, Result};
+use crate::table::{Column, Fault, Source};
 use clap::{Args, ValueEnum, value_parser};
 use quorate_types::ErrorCode;
 use std::ffi::OsString;
@@ -22,7 +21,8 @@ enum Format {
     /// The JSON of `kv list`, an array of its entries, or one entry on each line
     #[value(alias = "jsonl")]
     Json,
-    /// The text that `kv list` writes to a file or a pipe
+    /// Refused, with the advice to export JSON
+    #[value(hide = true)]
     List,
 }
 
@@ -33,8 +33,14 @@ pub(super) struct Reading {
     ///
     /// The headings name the fields, and cells stay text unless --numbers names them. The command checks the whole input first.
     /// If a record is bad or a key repeats, it writes nothing.
-    #[arg(long, requires = "key_column", conflicts_with_all = ["value_column", "no_heading", "base64"])]
+    #[arg(long, requires = "key_column", conflicts_with_all = NOT_FOR_RECORDS)]
     pub(super) records: bool,
+    /// Leave out these columns of CSV, or fields of JSON. Any other one besides key and value stops the import
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', value_parser = Column::parse)]
+    ignore: Vec<Column>,
+    /// Let a key occur more than once, and keep its last value
+    #[arg(long)]
+    pub(super) allow_repeats: bool,
     /// Put this text before each key
     #[arg(long, value_name = "TEXT")]
     prefix: Option<OsString>,
@@ -77,7 +83,7 @@ impl Content {
 
 enum Reader {
     Empty,
-    Table(Table),
+    Table(Layout),
     Json(Entries),
     Rows(Rows),
     Objects(Objects),
@@ -154,8 +160,7 @@ impl Input {
         let found = match &mut self.reader {
             Reader::Empty => Ok(None),
             Reader::Json(entries) => return entries.next(source, self.from),
-            Reader::Table(Table::Listed) => listed::next(source),
-            Reader::Table(Table::Csv(layout)) => layout.next(source),
+            Reader::Table(layout) => layout.next(source),
             Reader::Rows(rows) => rows.next(source),
             Reader::Objects(objects) => return objects.next(source, self.from),
             Reader::Lines(topic) => line(source, topic),
@@ -167,16 +172,12 @@ impl Input {
 fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<Reader> {
     let misuse =
         |what: &str, why: &str, fix: &str| Err(Failure::new(ErrorCode::Usage).what(what).why(why).fix(fix));
-    let record_key = reading.csv.key_column.as_ref().filter(|_| reading.records);
     let has_choices =
         if reading.records { reading.csv.describe_rows() } else { reading.csv != Choices::default() };
     let format = match reading.format {
-        Some(Format::List) if reading.records => {
-            return misuse(
-                "--records does not fit --format list",
-                "it needs CSV or JSON",
-                "leave one of them out",
-            );
+        Some(Format::List) => {
+            let why = "it does not say when keys expire";
+            return misuse("the text of kv list cannot be imported", why, LIST_AS_JSON);
         }
         None if reading.records
             && reading.csv.separator.is_none()
@@ -186,7 +187,7 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
             Some(Format::Json)
         }
         None if reading.records => Some(Format::Csv),
-        Some(Format::Json | Format::List) if has_choices => {
+        Some(Format::Json) if has_choices => {
             return misuse("an option does not fit --format", "it describes CSV", "leave it out");
         }
         None if has_choices
@@ -205,10 +206,10 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
         None => json::begins(source).then_some(Format::Json),
         given => given,
     };
-    let table = match (format, reading.from_line, reading.from_entry) {
+    let reader = match (format, reading.from_line, reading.from_entry) {
+        (Some(Format::Json), None, _) if reading.records => Some(Reader::Objects(Objects::new(&reading.csv))),
         (Some(Format::Json), None, _) => {
-            let entries = || Reader::Json(Entries::new(reading.base64));
-            return Ok(record_key.map_or_else(entries, |key| Reader::Objects(Objects::new(key.clone()))));
+            Some(Reader::Json(Entries::new(reading.base64, reading.ignore.clone())))
         }
         (Some(Format::Json), ..) => {
             return misuse(
@@ -223,23 +224,10 @@ fn reader_of_keys(source: &mut Source, reading: &Reading, from: u64) -> Result<R
         _ if reading.base64.is_some() => {
             return misuse("--base64 applies only to JSON", "the input is not JSON", "leave it out");
         }
-        (Some(Format::List), ..) => Some(Table::Listed),
-        _ => match record_key {
-            Some(key) => match Rows::find(source, &reading.csv, key, from)? {
-                Some(rows) => return Ok(Reader::Rows(rows)),
-                None => None,
-            },
-            None => layout::find(source, &reading.csv, format.is_some(), from)?,
-        },
+        _ if reading.records => Rows::find(source, &reading.csv, from)?.map(Reader::Rows),
+        _ => Layout::find(source, &reading.csv, &reading.ignore, from)?.map(Reader::Table),
     };
-    match table {
-        Some(Table::Listed) => {
-            source.notes.push("the text of kv list does not say when keys expire; its JSON does".to_owned())
-        }
-        None => source.notes.push(format!("warning: {} is empty", source.name)),
-        Some(Table::Csv(_)) => {}
-    }
-    Ok(table.map_or(Reader::Empty, Reader::Table))
+    Ok(reader.unwrap_or(Reader::Empty))
 }
 
 /// Whether the JSON with which the input begins is only the first cell of a row.
@@ -275,11 +263,6 @@ fn line(source: &mut Source, topic: &[u8]) -> Result<Option<Record>, Fault> {
     if source.line == 1 && line.end == line.next && value.contains(&b'\r') {
         let why = "the input has carriage returns but no line feed, so all of it would be one entry";
         return Err(Fault::new(why, r"pipe it through: tr '\r' '\n'"));
-    }
-    let quotes = memchr::memchr_iter(b'"', &value);
-    let opens_cell = quotes.clone().next_back().is_some_and(|at| matches!(value[..at], [.., b',' | b';']));
-    if opens_cell && quotes.count() % 2 == 1 && !matches!(value[..], [b'{' | b'[', ..]) {
-        source.warn("a line ends within quotes; a row of CSV with several lines becomes several entries");
     }
     source.consume(line.next, 1);
     Ok(Some(Record { span, key: topic.to_vec(), value, expires_ms: None }))

@@ -4,8 +4,8 @@
 
 use super::entry::{self, Base64};
 use super::record::Record;
-use super::source::{Fault, Source, not_utf8};
 use crate::failure::Result;
+use crate::table::{Column, Fault, Source, not_utf8};
 use serde::de::DeserializeOwned;
 use serde_json::{Deserializer, Map, Value};
 
@@ -55,6 +55,7 @@ pub(super) struct Entries {
     /// While an array of entries is open: whether one of them has been read.
     array: Option<bool>,
     base64: Option<Base64>,
+    ignored: Vec<Column>,
 }
 
 /// A list or a single entry. Only its fields tell which.
@@ -66,8 +67,8 @@ struct Object {
 }
 
 impl Entries {
-    pub(super) fn new(base64: Option<Base64>) -> Self {
-        Self { base64, ..Self::default() }
+    pub(super) fn new(base64: Option<Base64>, ignored: Vec<Column>) -> Self {
+        Self { base64, ignored, ..Self::default() }
     }
 
     /// Reads the next entry whose number is at least `from`.
@@ -76,7 +77,8 @@ impl Entries {
             let number = self.count + 1;
             let found = self.entry(source).and_then(|entry| match entry {
                 Some(entry) if number >= from => {
-                    entry::record(source, number, entry, &mut self.base64).map(|record| Some(Some(record)))
+                    entry::record(source, number, entry, &mut self.base64, &self.ignored)
+                        .map(|record| Some(Some(record)))
                 }
                 other => Ok(other.map(|_| None)),
             });
@@ -111,6 +113,7 @@ impl Entries {
                     return Ok(Some(Value::Object(object.fields)));
                 } else {
                     warn(source, &object.fields);
+                    entry::refuse_others(&object.fields, &LIST_FIELDS, &self.ignored)?;
                 }
             } else {
                 match sign(source)? {
@@ -157,7 +160,6 @@ fn warn(source: &mut Source, list: &Map<String, Value>) {
     if field("snapshot") == false || field("moved") == true {
         source.warn("a list in the input mixes the states of several blocks");
     }
-    entry::leave_out(source, list, &LIST_FIELDS);
 }
 
 pub(super) fn not_json(why: &str) -> Fault {

@@ -2,12 +2,13 @@
 //! own text, without the white space between its parts. So its fields keep their order, and its numbers
 //! their digits.
 
+use super::cells::{KEY_SEPARATOR, joined};
 use super::json::{advance, goes_on, not_json, parse, sign};
-use super::layout::Column;
+use super::layout::Choices;
 use super::record::{Record, Span, Unit};
 use super::repeats::UniqueKeys;
-use super::source::{Fault, Source, excerpt, text};
 use crate::failure::Result;
+use crate::table::{Column, Fault, Source, excerpt, text};
 use serde::de::{Deserializer, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use std::collections::HashSet;
@@ -15,7 +16,8 @@ use std::collections::HashSet;
 const FORM: &str = r#"write each record as an object, such as {"id": "S-1", "port": "Oslo"}"#;
 
 pub(super) struct Objects {
-    key: Column,
+    fields: Vec<Column>,
+    key_separator: char,
     /// How many objects have been read.
     count: u64,
     /// While an array is open: whether one of its objects has been read.
@@ -24,8 +26,15 @@ pub(super) struct Objects {
 }
 
 impl Objects {
-    pub(super) fn new(key: Column) -> Self {
-        Self { key, count: 0, array: None, keys: UniqueKeys::default() }
+    pub(super) fn new(choices: &Choices) -> Self {
+        let key_separator = choices.key_separator.unwrap_or(KEY_SEPARATOR);
+        Self {
+            fields: choices.key_column.clone(),
+            key_separator,
+            count: 0,
+            array: None,
+            keys: UniqueKeys::default(),
+        }
     }
 
     /// Reads the next object whose number is at least `from`.
@@ -76,7 +85,7 @@ impl Objects {
         parse::<IgnoredAny>(source).map(|(_, length)| Some(length))
     }
 
-    fn record(&mut self, source: &mut Source, length: usize, number: u64) -> Result<Record, Fault> {
+    fn record(&mut self, source: &Source, length: usize, number: u64) -> Result<Record, Fault> {
         let object = compact(text(&source.rest()[..length])?);
         let fields = serde_json::Deserializer::from_str(&object).deserialize_map(Fields);
         let (names, values) = fields.map_err(|_| Fault::new("it is not an object", FORM))?;
@@ -87,21 +96,25 @@ impl Objects {
                 "remove or rename one",
             ));
         }
-        let at = self.key.among(&names, "field").map_err(|why| {
-            let fix = "name the field with the keys: --key-column FIELD; if a field holds the records, \
-                       pipe the file through: jq .FIELD";
-            Fault::new(why, fix)
-        })?;
-        let key = match values[at].get() {
-            digits if digits.starts_with(|first: char| first == '-' || first.is_ascii_digit()) => {
-                digits.to_owned()
+        let part = |field: &Column| {
+            let at = field.among(&names, "field").map_err(|why| {
+                let fix = "name the field with the keys: --key-column FIELD; if a field holds the records, \
+                           pipe the file through: jq .FIELD";
+                Fault::new(why, fix)
+            })?;
+            match values[at].get() {
+                digits if digits.starts_with(|first: char| first == '-' || first.is_ascii_digit()) => {
+                    Ok(digits.to_owned())
+                }
+                other => serde_json::from_str(other).map_err(|_| {
+                    let why = format!("its field {} is neither text nor a number", excerpt(&names[at]));
+                    Fault::new(why, "give it a key, or remove it")
+                }),
             }
-            other => serde_json::from_str(other).map_err(|_| {
-                let why = format!("its field {} is neither text nor a number", excerpt(&names[at]));
-                Fault::new(why, "give it a key, or remove it")
-            })?,
         };
-        self.keys.add(source, &key, Unit::Entry, number)?;
+        let parts = self.fields.iter().map(part).collect::<Result<Vec<String>, Fault>>()?;
+        let key = joined(parts.iter().map(String::as_str), self.key_separator)?;
+        self.keys.add(&key, Unit::Entry, number)?;
         Ok(Record { span: Span::of(number), key: key.into(), value: object.into(), expires_ms: None })
     }
 }

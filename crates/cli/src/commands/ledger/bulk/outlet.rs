@@ -129,7 +129,7 @@ impl Outlet {
             Event::Begun(unit) => Event::Begun(unit),
             Event::Note(text) => Event::Note(text),
             Event::Expired => Event::Expired,
-            Event::Repeated(key) => Event::Repeated(key),
+            Event::Repeated => Event::Repeated,
             Event::Sorting(bytes_read) => Event::Sorting(bytes_read),
             Event::PartsBegin { from, is_whole } => Event::PartsBegin { from, is_whole },
             Event::PartsEnd(last) => Event::PartsEnd(last),

@@ -2,11 +2,11 @@
 
 use super::input::{Content, Input};
 use super::record::{Record, Span, Unit};
-use super::repeats::{MAX_KEYS, Repeats};
+use super::repeats::{MAX_KEYS, Repeats, repeated};
 use super::sealer::Sealer;
-use super::source::{Fault, Source};
 use super::spool::{Spool, part_of, place_of};
 use crate::failure::{Failure, Result};
+use crate::table::{Fault, Source};
 use quorate_client::{Operation, Operations};
 use quorate_system::wall_ms;
 use quorate_types::{ErrorCode, Signature, Transaction, operation, rules};
@@ -46,8 +46,8 @@ pub(super) enum Event<W> {
     },
     /// A key was left out, because its time has passed.
     Expired,
-    /// The last write has this key, and so had an earlier one.
-    Repeated(Vec<u8>),
+    /// The last write has the key of an earlier one.
+    Repeated,
     /// Sorting has come to this position in the input.
     Sorting(u64),
     /// The records follow by parts, and their spans count parts. `is_whole` says whether they are
@@ -71,6 +71,8 @@ pub(super) struct Checked {
 #[derive(Clone)]
 pub(super) struct Rules {
     pub(super) is_topic: bool,
+    /// Whether a key may occur twice. `None` for a topic, and for whole records, whose reader checks that.
+    allows_repeats: Option<bool>,
     pub(super) sealer: Option<Sealer>,
     ttl: Option<Duration>,
     max_transaction_bytes: u32,
@@ -142,14 +144,25 @@ impl Rules {
     /// Reads the input, and tells each event until `tell` returns false.
     pub(super) async fn read(&self, job: Job, mut tell: impl AsyncFnMut(Event<Checked>) -> bool) {
         let (mut repeats, is_sorted) = (Repeats::default(), matches!(job.order, Order::Parts { .. }));
+        let (name, mut unit) = (job.source.name.clone(), Unit::Line);
         let mut tell = async |event: Event<Checked>| {
             let remark = match &event {
-                Event::Write { span, write: Checked { record, .. }, .. } if !self.is_topic => repeats
-                    .has_seen(&record.key, is_sorted.then_some(span.first))
-                    .then(|| Event::Repeated(record.key.clone())),
-                Event::Ended(_) if repeats.has_overflowed => {
-                    Some(Event::Note(format!("only repeats of the first {MAX_KEYS} keys are counted")))
+                Event::Begun(begun) => {
+                    unit = *begun;
+                    None
                 }
+                Event::Write { span, write: Checked { record, .. }, .. } if self.allows_repeats.is_some() => {
+                    let is_repeat = repeats.has_seen(&record.key, is_sorted.then_some(span.first));
+                    if is_repeat && self.allows_repeats == Some(false) {
+                        let place = format!("{} {} of {name}", unit.name(), span.first);
+                        tell(Event::Ended(Err(repeated(&record.key).at(&place)))).await;
+                        return false;
+                    }
+                    is_repeat.then_some(Event::Repeated)
+                }
+                Event::Ended(_) if repeats.has_overflowed => Some(Event::Note(format!(
+                    "only repeats of the first {MAX_KEYS} keys were looked for; a sorted import finds all"
+                ))),
                 _ => None,
             };
             let goes_on = tell(event).await;
@@ -177,7 +190,7 @@ impl Rules {
         tell: &mut impl AsyncFnMut(Event<Checked>) -> bool,
     ) -> std::io::Result<()> {
         let (mut spool, mut added, mut ended) = (Spool::new()?, Ok(()), None);
-        let (mut count, mut last, mut size) = (0_u64, None, 0);
+        let (mut count, mut last, mut size, name) = (0_u64, None, 0, job.source.name.clone());
         let sort = async |event| match event {
             Event::Write { span, write: Checked { record, .. }, bytes_read } => {
                 (last, size) = (Some(span.last), bytes_read);
@@ -194,6 +207,12 @@ impl Rules {
         self.read_in_order(job, sort).await;
         added?;
         let Some(ended) = ended else { return Ok(()) };
+        if self.allows_repeats == Some(false)
+            && let Some(key) = spool.repeated_key()?
+        {
+            tell(Event::Ended(Err(repeated(&key).at(&name)))).await;
+            return Ok(());
+        }
         if !tell(Event::PartsBegin { from, is_whole: ended.is_ok() }).await {
             return Ok(());
         }
@@ -256,6 +275,17 @@ impl Rules {
 impl Job {
     pub(super) fn rules(&self, max_transaction_bytes: u32, clock_ahead_ms: i64) -> Rules {
         let is_topic = matches!(self.content, Content::Lines { .. });
-        Rules { is_topic, sealer: self.sealer.clone(), ttl: self.ttl, max_transaction_bytes, clock_ahead_ms }
+        let allows_repeats = match &self.content {
+            Content::Keys(reading) if !reading.records => Some(reading.allow_repeats),
+            _ => None,
+        };
+        Rules {
+            is_topic,
+            allows_repeats,
+            sealer: self.sealer.clone(),
+            ttl: self.ttl,
+            max_transaction_bytes,
+            clock_ahead_ms,
+        }
     }
 }

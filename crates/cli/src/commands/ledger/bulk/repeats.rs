@@ -1,7 +1,8 @@
 //! Notices the keys that an input repeats.
 
 use super::record::Unit;
-use super::source::{Fault, Source, excerpt};
+use crate::escape::quoted;
+use crate::table::{Fault, excerpt};
 use sha2::{Digest, Sha256};
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
@@ -9,7 +10,15 @@ use std::hash::BuildHasher;
 /// How many keys are remembered. Their table takes 9 MiB.
 pub(super) const MAX_KEYS: usize = 900_000;
 
-/// Counts repeats, in bounded memory.
+/// The fault of a value that would replace an earlier one of the same input.
+pub(super) fn repeated(key: &[u8]) -> Fault {
+    Fault::new(
+        format!("the key {} occurs twice, so one of its values would be lost", quoted(key)),
+        "remove one of the two; or, to keep the last value of each key, pass --allow-repeats",
+    )
+}
+
+/// Notices repeats, in bounded memory.
 #[derive(Default)]
 pub(super) struct Repeats {
     hashes: HashSet<u64>,
@@ -41,23 +50,10 @@ pub(super) struct UniqueKeys {
 }
 
 impl UniqueKeys {
-    pub(super) fn is_empty(&self) -> bool {
-        self.places.is_empty()
-    }
-
     /// Refuses the `key` of the line or entry `number` if it is empty, or has come before.
-    pub(super) fn add(
-        &mut self,
-        source: &mut Source,
-        key: &str,
-        unit: Unit,
-        number: u64,
-    ) -> Result<(), Fault> {
+    pub(super) fn add(&mut self, key: &str, unit: Unit, number: u64) -> Result<(), Fault> {
         if key.trim().is_empty() {
             return Err(Fault::new("its key is empty", "give it a key, or remove it"));
-        }
-        if key.trim() != key {
-            source.warn("a key begins or ends with a space, which becomes part of it");
         }
         let hash = Sha256::digest(key);
         let Some(first) = self.places.insert(std::array::from_fn(|at| hash[at]), number) else {
@@ -65,7 +61,7 @@ impl UniqueKeys {
         };
         Err(Fault::new(
             format!("its key {} is also that of {} {first}", excerpt(key), unit.name()),
-            "remove one of the two, or pass a --key-column in which no key repeats",
+            "remove one of the two, or add a further --key-column that tells them apart",
         ))
     }
 }

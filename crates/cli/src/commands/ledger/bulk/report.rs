@@ -3,12 +3,12 @@
 use super::documents::{AppendedLines, Imported, InDoubt, KV_IMPORT, TOPIC_APPEND_LINES, Totals};
 use super::input::Content;
 use super::record::{Span, Unit};
-use super::source::Source;
 use crate::context::Context;
-use crate::escape::{quoted, shell_word};
+use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::outcome::{committed, with_sender};
 use crate::schema::Hash;
+use crate::table::Source;
 use quorate_api::json::Bytes;
 use quorate_client::{Client, Outcome, WriteError, Written};
 use quorate_types::{ErrorCode, TransactionId};
@@ -75,9 +75,8 @@ pub(super) struct Report {
     /// How many records are written; in a dry run, checked.
     pub(super) written: u64,
     pub(super) expired: u64,
-    /// How many of the written records have the key of an earlier one, and the first such key.
+    /// How many of the written records have the key of an earlier one.
     repeated: u64,
-    first_repeated: Option<Vec<u8>>,
     pub(super) notes: Vec<String>,
     /// Whether the input was read to its end.
     pub(super) is_read: bool,
@@ -106,7 +105,6 @@ impl Report {
             written: 0,
             expired: 0,
             repeated: 0,
-            first_repeated: None,
             notes: Vec::new(),
             is_read: false,
             topic: match content {
@@ -148,11 +146,8 @@ impl Report {
         }
     }
 
-    pub(super) fn repeat(&mut self, key: Vec<u8>) {
-        if !self.has_gap {
-            self.repeated += 1;
-            self.first_repeated.get_or_insert(key);
-        }
+    pub(super) fn repeat(&mut self) {
+        self.repeated += u64::from(!self.has_gap);
     }
 
     pub(super) fn begin_parts(&mut self, from: u64, is_whole: bool) {
@@ -219,12 +214,6 @@ impl Report {
         if self.expired > 0 {
             output.note(format!("left out {} whose time has passed", self.counted(self.expired)));
         }
-        if let Some(key) = self.first_repeated.as_deref().map(quoted) {
-            let (repeated, all) = (self.repeated, self.written);
-            warnings.note(format!(
-                "warning: {repeated} of {all} records repeated an earlier key, such as {key}; the last value stays"
-            ));
-        }
         let is_complete = self.is_read && !self.has_gap;
         // If the first record is at fault, the same command would only fail again.
         let is_futile = self.written == 0 && !self.has_gap && matches!(self.stop, Some(Stop::Input(_)));
@@ -242,7 +231,11 @@ impl Report {
                     .why("it got a signal, such as Ctrl-C")
                     .exiting(exit)
             }
-            Some(Stop::Write(span, error)) => self.failure_of(span, &error, client).await,
+            Some(Stop::Write(span, error)) => {
+                let failure = failure_of(&error, client).await;
+                let what = format!("stopped at {} {}: {}", self.unit.name(), span.first, failure.headline());
+                failure.what(what)
+            }
         };
         if output.is_json() {
             output.data(&self.document(false), String::new);
@@ -254,32 +247,6 @@ impl Report {
         }
         let is_refused = failure.code != ErrorCode::Unknown;
         Err(self.ways_on(std::env::args_os().collect(), is_refused).into_iter().fold(failure, Failure::fix))
-    }
-
-    async fn failure_of(&self, span: Span, mut error: &WriteError, client: Option<&Client>) -> Failure {
-        while let WriteError::NotSent(cause) = error {
-            error = cause;
-        }
-        let plain = Failure::new(error.code());
-        let failure = match error {
-            WriteError::NotCommitted(not) => match not.outcome() {
-                Outcome::Unknown { id, why } => {
-                    let what = "no certificate came in time";
-                    plain.what(what).why(why).txid(id).fix("find the cause: quorate why")
-                }
-                outcome => committed(outcome.clone()).err().unwrap_or(plain),
-            },
-            WriteError::Client(error) if matches!(**error, quorate_client::ClientError::NoKey) => {
-                quorate_client::ClientError::NoKey.into()
-            }
-            other => plain.why(other.to_string()),
-        };
-        let failure = match client {
-            Some(client) => with_sender(client, failure).await,
-            None => failure,
-        };
-        let what = format!("stopped at {} {}: {}", self.unit.name(), span.first, failure.headline());
-        failure.what(what).with_default_fix()
     }
 
     fn summary(&self) -> String {
@@ -386,6 +353,32 @@ impl Report {
             None => KV_IMPORT.of(&Imported { totals, expired: self.expired, repeated: self.repeated }),
         }
     }
+}
+
+/// Explains why a write has not committed.
+pub(crate) async fn failure_of(mut error: &WriteError, client: Option<&Client>) -> Failure {
+    while let WriteError::NotSent(cause) = error {
+        error = cause;
+    }
+    let plain = Failure::new(error.code());
+    let failure = match error {
+        WriteError::NotCommitted(not) => match not.outcome() {
+            Outcome::Unknown { id, why } => {
+                let what = "no certificate came in time";
+                plain.what(what).why(why).txid(id).fix("find the cause: quorate why")
+            }
+            outcome => committed(outcome.clone()).err().unwrap_or(plain),
+        },
+        WriteError::Client(error) if matches!(**error, quorate_client::ClientError::NoKey) => {
+            quorate_client::ClientError::NoKey.into()
+        }
+        other => plain.why(other.to_string()),
+    };
+    let failure = match client {
+        Some(client) => with_sender(client, failure).await,
+        None => failure,
+    };
+    failure.with_default_fix()
 }
 
 fn transaction_of(error: &WriteError) -> Option<TransactionId> {

@@ -1,15 +1,14 @@
 //! Reads each row of a table as one JSON object, for `--records`. The headings name its fields, and
 //! cells stay text unless the user asks for numbers.
 
-use super::csv::{Row, is_blank};
-use super::guesses;
-use super::layout::{self, Choices, Column};
-use super::numbers;
+use super::cells::Cells;
+use super::layout::Choices;
+use super::numbers::{self, Number};
 use super::record::{Record, Span, Unit};
 use super::repeats::UniqueKeys;
-use super::source::{Fault, Source, excerpt};
 use crate::escape::quoted;
 use crate::failure::Result;
+use crate::table::{self, Fault, Row, Source, excerpt};
 use serde_json::json;
 use std::collections::HashMap;
 
@@ -20,7 +19,7 @@ const CHOOSE: &str = "name the column with the keys, by heading or number: --key
 enum Kind {
     Number,
     Empty,
-    /// Text that always looked like a number.
+    /// Text that `--numbers` would accept, and that looks like no code.
     Digits,
     Text,
 }
@@ -31,7 +30,7 @@ pub(super) struct Rows {
     headings: Vec<String>,
     kinds: Vec<Kind>,
     decimal: Option<char>,
-    key: usize,
+    cells: Cells,
     may_be_uneven: bool,
     keys: UniqueKeys,
 }
@@ -39,44 +38,29 @@ pub(super) struct Rows {
 impl Rows {
     /// Reads the heading, and leaves `source` before the first row of data. Returns `None` if the table
     /// has no rows.
-    pub(super) fn find(
-        source: &mut Source,
-        choices: &Choices,
-        key: &Column,
-        from: u64,
-    ) -> Result<Option<Self>> {
-        let separators = layout::separators(source, choices);
-        let by_name = match key {
-            Column::Name(_) => layout::heading(source, &choices.of_key_alone(), &separators, from)?,
-            Column::Number(_) => None,
+    pub(super) fn find(source: &mut Source, choices: &Choices, from: u64) -> Result<Option<Self>> {
+        let (separators, names) = (table::separators(source, choices.separator), choices.names());
+        let is_heading = |row: &Row| names.iter().all(|name| row.has(name));
+        let by_name = match names.is_empty() {
+            true => None,
+            false => table::heading(source, &separators, is_heading, from, choices.heading)?,
         };
         let heading = match by_name {
-            None => first_row(source, &separators).map_err(|fault| source.bad(fault))?,
+            None => table::first_row(source, &separators).map_err(|fault| source.bad(fault))?,
             found => found,
         };
         let Some(heading) = heading else { return Ok(None) };
-        let rows = Self::under(&heading, choices, key).map_err(|fault| source.bad(fault))?;
-        if heading.cells[1..].iter().all(|cell| cell.starts_with(b" ")) && heading.cells.len() > 1 {
-            source.warn("the space after a separator becomes part of the cell");
-        }
-        heading.warn_of_marks(source);
+        let rows = Self::under(&heading, choices).map_err(|fault| source.bad(fault))?;
         source.consume(heading.next, heading.lines);
         Ok(Some(rows))
     }
 
-    fn under(heading: &Row, choices: &Choices, key: &Column) -> Result<Self, Fault> {
-        let headings = Vec::from_iter((0..heading.cells.len()).map(|column| name(heading.text(column))));
+    fn under(heading: &Row, choices: &Choices) -> Result<Self, Fault> {
+        let headings = heading.names();
         if headings.len() == 1 && choices.separator.is_none() {
             let fix = "if it is a title, a comment or other text before the data, remove it; otherwise pass --separator";
             return Err(Fault::new("it has only one column", fix));
         }
-        let key = match key {
-            Column::Number(number) if headings.get(*number).is_some_and(|name| !name.is_empty()) => *number,
-            Column::Number(number) => {
-                return Err(Fault::new(format!("it has no heading in column {}", number + 1), CHOOSE));
-            }
-            Column::Name(_) => key.among(&headings, "heading").map_err(|why| Fault::new(why, CHOOSE))?,
-        };
         let mut columns = HashMap::new();
         for (column, name) in (1..).zip(&headings).filter(|(_, name)| !name.is_empty()) {
             if let Some(first) = columns.insert(name, column) {
@@ -85,21 +69,28 @@ impl Rows {
             }
         }
         let mut kinds = vec![Kind::Empty; headings.len()];
-        kinds[key] = Kind::Text;
-        for column in &choices.numbers {
-            let at = match column {
-                Column::Number(at) if *at < headings.len() => Ok(*at),
-                other => other.among(&headings, "heading"),
-            };
-            kinds[at.map_err(|why| Fault::new(why, "correct --numbers"))?] = Kind::Number;
+        let mut keys = Vec::new();
+        for column in &choices.key_column {
+            let key = column.under(&headings).map_err(|why| Fault::new(why, CHOOSE))?;
+            if headings[key].is_empty() {
+                return Err(Fault::new(format!("it has no heading in column {}", key + 1), CHOOSE));
+            }
+            kinds[key] = Kind::Text;
+            keys.push(key);
         }
+        for column in &choices.numbers {
+            kinds[column.under(&headings).map_err(|why| Fault::new(why, "correct --numbers"))?] =
+                Kind::Number;
+        }
+        let texts = (0..headings.len()).filter(|at| kinds[*at] != Kind::Number && !headings[*at].is_empty());
+        let cells = Cells::new(heading, keys, texts.collect(), choices);
         let (separator, may_be_uneven) = (heading.separator, choices.uneven_rows);
         Ok(Self {
             separator,
             headings,
             kinds,
             decimal: choices.decimal,
-            key,
+            cells,
             may_be_uneven,
             keys: UniqueKeys::default(),
         })
@@ -108,40 +99,38 @@ impl Rows {
     /// Reads the next row that is not blank.
     pub(super) fn next(&mut self, source: &mut Source) -> Result<Option<Record>, Fault> {
         let Some(row) = Row::next_filled(source, self.separator)? else {
-            if self.keys.is_empty() {
-                source.warn("the table has a heading, but no rows to import");
-            }
-            let digits = self.headings.iter().zip(&self.kinds).filter(|(_, kind)| **kind == Kind::Digits);
-            let digits = Vec::from_iter(digits.map(|(heading, _)| heading.as_str())).join(",");
+            let digits = Vec::from_iter((0..self.kinds.len()).filter(|at| self.kinds[*at] == Kind::Digits));
             if !digits.is_empty() {
-                source.warn(&format!(
-                    "SQL would compare some numbers as text; to store them as numbers: --numbers {}",
-                    excerpt(&digits)
-                ));
+                let columns = table::selection(&self.headings, &digits);
+                source
+                    .notes
+                    .push(format!("cells are stored as text; to store numbers, add: --numbers {columns}"));
             }
             return Ok(None);
         };
         self.check_cells(&row)?;
-        if self.headings.iter().enumerate().all(|(column, heading)| name(row.text(column)) == *heading) {
+        if self.headings.iter().enumerate().all(|(column, heading)| row.name(column) == heading) {
             return Err(Fault::new("it repeats the heading", "remove the line"));
         }
-        let key = row.text(self.key);
-        if guesses::is_rounded(key.as_bytes()) {
-            source.warn("a key looks like a number that a spreadsheet has rounded; save that column as text");
-        }
-        if guesses::is_total(key) {
-            source.warn(&format!("the row {} looks like a total, but counts as a record", excerpt(key)));
-        }
-        self.keys.add(source, key, Unit::Line, source.line)?;
+        self.cells.check_total(&row)?;
+        let key = self.cells.key(&row)?;
+        self.keys.add(&key, Unit::Line, source.line)?;
         let mut fields = Vec::new();
         for (column, heading) in self.headings.iter().enumerate().filter(|(_, heading)| !heading.is_empty()) {
             let (cell, kind) = (row.text(column), &mut self.kinds[column]);
-            if matches!(kind, Kind::Empty | Kind::Digits) && !cell.is_empty() {
-                *kind =
-                    if numbers::is_plain(&cell.replacen(',', ".", 1)) { Kind::Digits } else { Kind::Text };
+            let number = || numbers::read(cell, self.decimal, self.separator);
+            if matches!(kind, Kind::Empty | Kind::Digits) {
+                *kind = match number() {
+                    Ok(Number::Missing) => *kind,
+                    Ok(Number::Json { may_be_code: false, .. }) => Kind::Digits,
+                    _ => Kind::Text,
+                };
             }
             let value = match kind {
-                Kind::Number => numbers::read(cell, self.decimal, self.separator)?,
+                Kind::Number => match number().map_err(|why| why.fault(cell, heading))? {
+                    Number::Missing => "null".to_owned(),
+                    Number::Json { json, .. } => json,
+                },
                 _ => json!(cell).to_string(),
             };
             fields.push(format!("{}:{value}", json!(heading)));
@@ -170,32 +159,9 @@ impl Rows {
                 fix,
             ));
         }
-        let is_lost = |(cell, heading): (&Vec<u8>, &String)| heading.is_empty() && !is_blank(cell);
-        let Some(lost) = row.cells.iter().zip(&self.headings).position(is_lost) else { return Ok(()) };
+        let Some(lost) = row.filled().find(|column| self.headings[*column].is_empty()) else { return Ok(()) };
         let why =
             format!("it has {} in column {}, whose heading is empty", excerpt(row.text(lost)), lost + 1);
         Err(Fault::new(why, format!("give the column a heading, or {quote}")))
-    }
-}
-
-/// The name of the field that `heading` heads.
-fn name(heading: &str) -> String {
-    heading.replace('\u{feff}', "").trim().to_owned()
-}
-
-/// The first row that is not blank, split at the one separator that it has.
-fn first_row(source: &mut Source, separators: &[u8]) -> Result<Option<Row>, Fault> {
-    let mut rows = layout::first_readings(source, separators)?;
-    if rows.iter().any(|row| row.cells.len() > 1) {
-        rows.retain(|row| row.cells.len() > 1);
-    }
-    match &rows[..] {
-        // Text often has commas and semicolons, but hardly tabs.
-        [first, second, ..] if first.cells.len() > 1 && first.separator != b'\t' => {
-            let [first, second] = [first, second].map(|row| quoted(&[row.separator]));
-            let why = format!("both {first} and {second} could separate its cells");
-            Err(Fault::new(why, "name the right one with --separator"))
-        }
-        _ => Ok(rows.into_iter().next()),
     }
 }

@@ -8,7 +8,7 @@ use super::record::{Record, Span};
 use quorate_crypto::sparse::key_hash;
 use quorate_types::StateKey;
 use quorate_types::layout::{LayoutError, Reader, Writer};
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -83,6 +83,25 @@ impl Spool {
         Ok(())
     }
 
+    /// Finds a key that was added twice. Holds only the keys of one part at a time.
+    pub(super) fn repeated_key(&self) -> io::Result<Option<Vec<u8>>> {
+        for part in &self.parts {
+            let (mut seen, mut link, mut bytes) = (HashSet::new(), part.first, part.unwritten.clone());
+            loop {
+                let records = decode(&bytes).map_err(io::Error::other)?;
+                if let Some(key) = records.into_iter().find_map(|record| seen.replace(record.key)) {
+                    return Ok(Some(key));
+                }
+                if link == [0; LINK_BYTES] {
+                    break;
+                }
+                bytes.clear();
+                follow(&self.file, &mut link, &mut bytes)?;
+            }
+        }
+        Ok(None)
+    }
+
     /// Takes the next records, part by part; `None` at the end. The span of each is its part. The
     /// records of one key keep their order.
     pub(super) fn take(&mut self) -> io::Result<Option<Vec<Record>>> {
@@ -143,6 +162,7 @@ mod tests {
         let fields = |record: Record| (record.span.first, record.key, record.value, record.expires_ms);
         let mut spool = Spool::new().unwrap();
         (0..10_000).map(record).for_each(|record| spool.add(place_of(&record.key), &record).unwrap());
+        assert!(spool.repeated_key().unwrap().is_some());
         let pieces: Vec<_> = std::iter::from_fn(|| spool.take().unwrap()).collect();
         assert!(pieces.len() as u64 > PARTS);
         assert!(pieces.iter().all(|piece| piece.is_sorted_by_key(|record| place_of(&record.key))));

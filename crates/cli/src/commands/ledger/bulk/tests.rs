@@ -2,8 +2,8 @@ use super::fuzzing::{Drip, keys, lines, read, records};
 use super::input::Input;
 use super::record::Unit;
 use super::report::resuming;
-use super::source::{MAX_RECORD_BYTES, Source};
 use crate::escape::shown;
+use crate::table::{MAX_RECORD_BYTES, Source};
 use quorate_api::json::Bytes;
 use serde_json::json;
 use std::io::{Cursor, Read};
@@ -25,69 +25,85 @@ fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
 fn csv_is_read_as_people_save_it() {
     for (input, options, expected) in [
         ("key,value\na,007\nb, x \n", "", "2:a=007 | 3:b= x "),
-        ("a,1\r\n\r\n,\r\nb,\r\n\u{1a}", "", "1:a=1 | 4:b="),
-        ("\u{feff}Value;Note;KEY\r1,5;;a\r2;x;b", "", "2:a=1,5 | 3:b=2"),
-        ("sep=|\na|1,2;3\n", "", "2:a=1,2;3"),
-        ("a\t{\"x\":1,\"y\":2}\n", "", r#"1:a={"x":1,"y":2}"#),
-        ("a,\"x;\t\"\"\r\ny\"\nb,2\n", "", r#"1:a="x;\t\"\r\ny" | 3:b=2"#),
-        ("a,\"x\nkey,value\n\"\n", "", r#"1:a="x\nkey,value\n""#),
+        ("a,1\r\n\r\n,\r\nb,\r\n\u{1a}", "--no-heading", "1:a=1 | 4:b="),
+        ("\u{feff}Value;Note;KEY\r1,5;;a\r2;x;b", "--ignore note", "2:a=1,5 | 3:b=2"),
+        ("sep=|\na|1,2;3\n", "--no-heading", "2:a=1,2;3"),
+        ("a\t{\"x\":1,\"y\":2}\n", "--no-heading", r#"1:a={"x":1,"y":2}"#),
+        ("a,\"x;\t\"\"\r\ny\"\nb,2\n", "--no-heading", r#"1:a="x;\t\"\r\ny" | 3:b=2"#),
+        ("a,\"x\nkey,value\n\"\n", "--no-heading", r#"1:a="x\nkey,value\n""#),
         ("Prices,,\n,,\n,key,value\n,a,1\n", "", "4:a=1"),
-        ("{user}:1,x\n[2],y\n", "", "1:{user}:1=x | 2:[2]=y"),
+        ("{user}:1,x\n[2],y\n", "--no-heading", "1:{user}:1=x | 2:[2]=y"),
         ("sku,name,count\nA,bolt,3\n", "--key-column SKU --value-column count", "2:A=3"),
-        ("A,bolt,3\n", "--key-column 3 --value-column 1", "1:3=A"),
+        ("Stock\ncount,sku\n3,A\n", "--key-column sku", "3:A=3"),
+        ("A,bolt,3\n", "--no-heading --key-column 3 --value-column 1", "1:3=A"),
         ("name,price\nkey,value\n", "--heading", "2:key=value"),
+        (",colour\nplum,blue\n", "--heading", "2:plum=blue"),
         ("key,value\n", "--no-heading", "1:key=value"),
-        ("a;1,5\n", "--separator ;", "1:a=1,5"),
+        ("a;1,5\n", "--no-heading --separator ;", "1:a=1,5"),
+        ("a;1,5\nb;2\n", "--no-heading", "1:a=1,5 | 2:b=2"),
+        ("a,x\ty\nb,2\n", "--no-heading", r#"1:a="x\ty" | 2:b=2"#),
         ("value,key\n\"1\n\",a\n\"bad\n3,c\n", "--from-line 5", "5:c=3"),
-        ("bad\na,1\n", "--from-line 2", "2:a=1"),
+        ("bad\na,1\n", "--no-heading --from-line 2", "2:a=1"),
         ("a,1\nb,2", "--from-line 3", ""),
         ("\n\n", "", ""),
-        ("colour,blue\nsize,10\n", "", "1:colour=blue | 2:size=10"),
-        ("DE,Germany\nFR,France\n", "", "1:DE=Germany | 2:FR=France"),
-        ("Ann,Sales\nBob,Sales\n", "", "1:Ann=Sales | 2:Bob=Sales"),
-        ("a=b,1\nc,2,\n", "", "1:a=b=1 | 2:c=2"),
-        ("k|Bolt, Inc.\n", "--separator |", "1:k=Bolt, Inc."),
-        ("Shipment,Status\nOslo,Late\n", "--from-line 2", "2:Oslo=Late"),
-        ("key,value,note\na,1\nb,2,,\n", "--uneven-rows", "2:a=1 | 3:b=2"),
-        ("{\"x\":1}\ta\n", "--key-column 2 --value-column 1", r#"1:a={"x":1}"#),
+        ("a=b,1\nc,2,\n", "--no-heading", "1:a=b=1 | 2:c=2"),
+        ("k|Bolt, Inc.\n", "--no-heading --separator |", "1:k=Bolt, Inc."),
+        ("key,value,note\na,1\nb,2,,\n", "--uneven-rows --ignore 3", "2:a=1 | 3:b=2"),
+        ("{\"x\":1}\ta\n", "--no-heading --key-column 2 --value-column 1", r#"1:a={"x":1}"#),
+        ("KEY,REVISION,VALUE\na,1.0,0xff\n", "--verbatim", r#"2:a="0xff""#),
+        ("land,port,value\nDE,H/M,1\n", "--key-column land --key-column port", "2:DE/H/M=1"),
+        (
+            "land,port,value\nD/E,HAM,1\n",
+            "--key-column land --key-column port --key-separator :",
+            "2:D/E:HAM=1",
+        ),
     ] {
         assert_eq!(read(input, || keys(options)), expected, "{input:?}");
     }
     for unit in [u16::to_le_bytes, u16::to_be_bytes] {
-        for mark in ["", "\u{feff}"] {
-            let input = utf16(&format!("{mark}key\tvalue\r\n\u{fc}\t\u{1f30d}\r\n"), unit);
-            assert_eq!(read(input, || keys("")), "2:\u{fc}=\u{1f30d}");
-        }
+        let input = utf16("\u{feff}key\tvalue\r\n\u{fc}\t\u{1f30d}\r\n", unit);
+        assert_eq!(read(&input, || keys("")), "2:\u{fc}=\u{1f30d}");
+        assert!(read(&input[2..], || keys("")).contains("without a byte-order mark"));
     }
 }
 
 #[test]
 fn what_is_wrong_or_in_doubt_is_named_with_its_place() {
     let damaged = [utf16("\u{feff}a,1\nb,", u16::to_le_bytes), vec![0, 0xdc, b'\n', 0]].concat();
+    let data = "--no-heading";
     for (input, options, start, why) in [
-        (&b"a,1\nb,2,3\nc,4\n"[..], "", "1:a=1 | line 2 ", "3 cells, but the table has 2"),
-        (b"a,1\r\rb\r", "", "1:a=1 | line 3 ", "1 cell,"),
-        (b"a,1\nb,\"2\nc,3\n", "", "1:a=1 | line 2 ", "not closed"),
-        (b"a,1\nb,\"2\nc,\"3\"\n", "", "1:a=1 | line 2 ", "not closed"),
-        (b"a,\"1;2\n", "", "line 1 ", "not closed"),
-        (b"a,\"1\"x\n", "", "line 1 ", "text follows"),
-        (b"a,1\nb,Gr\xfc\xdfe\n", "", "1:a=1 | line 2 ", "Windows-1252"),
-        (&damaged, "", "1:a=1 | line 2 ", "UTF-16"),
+        (&b"a,1\nb,2,3\nc,4\n"[..], data, "1:a=1 | line 2 ", "3 cells, but the table has 2"),
+        (b"a,1\r\rb\r", data, "1:a=1 | line 3 ", "1 cell,"),
+        (b"a,1\nb,\"2\nc,3\n", data, "1:a=1 | line 2 ", "not closed"),
+        (b"a,1\nb,\"2\nc,\"3\"\n", data, "1:a=1 | line 2 ", "not closed"),
+        (b"a,\"1;2\n", data, "line 1 ", "not closed"),
+        (b"a,\"1\"x\n", data, "line 1 ", "text follows"),
+        (b"a,1\nb,Gr\xfc\xdfe\n", data, "1:a=1 | line 2 ", "Windows-1252"),
+        (&damaged, data, "1:a=1 | line 2 ", "UTF-16"),
         (b"PK\x03\x04....", "", "f ", ".xlsx"),
-        (b"a;1,5\n", "", "line 1 ", "comma and a semicolon"),
-        (b"name,price\n", "", "line 1 ", "may be a heading"),
+        (b"a;1,5\n", data, "line 1 ", "could separate its cells"),
+        (b"k1|Bolt, Inc.\n", data, "line 1 ", "could separate its cells"),
+        (b"a\nb\n", "", "line 1 ", "only one column"),
         (b"a,b,c\n", "", "line 1 ", "none of its 3 columns"),
-        (b"key,value,value\n", "", "line 1 ", "several columns"),
-        (b"SKU;Name;Price\n", "--key-column SKU --value-column Preis", "line 1 ", "\"preis\"; it reads"),
+        (b"key,value,value\n", "", "line 1 ", "more than one heading"),
+        (b"SKU;Name;Price\n", "--key-column SKU --value-column Preis", "line 1 ", "\"Preis\", only"),
         (b"Prices, May\nkey,value\n", "", "line 1 ", "line 2 looks like the heading"),
-        (b"key,value\na,1\nkey,value\n", "", "2:a=1 | line 3 ", "like a heading"),
+        (b"key,value\na,1\nkey,value\n", "", "2:a=1 | line 3 ", "repeats the heading"),
+        (b"fruit,colour\na,1\nfruit,colour\n", "--heading", "2:a=1 | line 3 ", "repeats the heading"),
+        (b"May report,\nfruit,colour\na,1\n", "--heading", "line 2 ", "line 1 may be a title"),
         (b"a,1\n", "--from-line 3", "f has no line 3", "after line 1"),
+        (
+            b"a,b,1\nc,d,e,2\nf,g,3\n",
+            "--no-heading --from-line 2 --key-column 1 --value-column 3",
+            "line 2 ",
+            "next row",
+        ),
         (b"KEY\tREVISION\na\t1.0\n", "", "line 1 ", "no values"),
-        (b" KEY  REVISION  VALUE \n", "", "line 1 ", "terminal"),
-        (b"a\t1.0\tx\n", "", "line 1 ", "three columns"),
-        (b"KEY,REVISION,VALUE\na,1.0,0xff\n", "", "line 2 ", "escape"),
-        (b"a\t1.0\tx\nb\t1.0\tcut", "--format list", "1:a=x | line 2 ", "cut off"),
-        (b"a\t1.0\t0x41\n", "--format list", "line 1 ", "text or hex"),
+        (b" KEY  REVISION  VALUE \n", "", "line 1 ", "when keys expire"),
+        (b"KEY\tREVISION\tVALUE\na\t1.0\tx\n", "--verbatim", "line 1 ", "when keys expire"),
+        (b"KEY,REVISION,VALUE\na,1.0,x\n", "--format csv", "line 1 ", "when keys expire"),
+        (b"a\t1.0\tx\n", "--format list", "the text of kv list", "when keys expire"),
+        (b"a,b,value\nx/y,z,1\n", "--key-column a --key-column b", "line 2 ", "separates the parts"),
         (br#"{"entries":[{"key":"a","value":"1"},{"key":"b","#, "", "1:a=1 | entry 2 ", "ends in the middle"),
         (br#"{"entries":[{"key":"a","value":"1"}]"#, "", "1:a=1 | entry 2 ", "ends in the middle"),
         (b"[\n{\"key\":\n'a'}]", "", "entry 1 of f (near line 3)", "not valid JSON"),
@@ -95,19 +111,13 @@ fn what_is_wrong_or_in_doubt_is_named_with_its_place() {
         (br#"{"entries":[{"key":"a"}]}"#, "", "entry 1 ", "no value"),
         (br#"{"key":"a","value":"","expires":"soon"}"#, "", "entry 1 ", "not a time"),
         (br#"{"colour":"blue"}"#, "", "entry 1 ", "no field `key`"),
-        (b"key,company,value,note\nk,Bolt, Inc.,loaded,\n", "", "line 2 ", "5 cells, but the table has 4"),
-        (b"key,port,value,weight\nk,loaded,20\n", "", "line 2 ", "3 cells, but the table has 4"),
-        (b"Land,Hauptstadt\nPeru,Lima\n", "", "line 1 ", "may be a heading"),
-        (b"sendung,zustand\ns1,geladen\n", "", "line 1 ", "may be a heading"),
-        (b"obst,menge\napfel,1\nbirne,2\n", "", "line 1 ", "may be a heading"),
-        (b"k1|Bolt, Inc.\n", "", "line 1 ", "may end at \"|\""),
-        (b"HOSTS=a,b\n", "--no-heading", "line 1 ", "may end at \"=\""),
-        (b"app/hosts:a,b\napp/port:1\n", "", "line 1 ", "may end at \":\""),
-        (b"# hosts, ports\nA=1\n", "", "line 1 ", "comment"),
-        (b"May report,\nShipment,Status\n", "", "line 1 ", "title"),
-        (b"May report,\nShipment,Status\n", "--from-line 2", "line 2 ", "may be a heading"),
-        (b"SET hosts a,b\n", "", "line 1 ", "Redis"),
-        (br#"["a",1]"#, "", "line 1 ", "brackets"),
+        (
+            b"key,company,value,note\nk,Bolt, Inc.,loaded,\n",
+            "--ignore 2,4",
+            "line 2 ",
+            "5 cells, but the table has 4",
+        ),
+        (b"key,port,value,weight\nk,loaded,20\n", "--ignore 2,4", "line 2 ", "3 cells, but the table has 4"),
         (br#"{"key":"a","value":{"name":"red","hex":"ff0000"}}"#, "", "entry 1 ", "neither a string"),
         (br#"{"key":"a","value":"","expires_ms":5000}"#, "", "entry 1 ", "not a time"),
         (br#"[{"id":"a","value":"1"}]"#, "--key-column id", "the input is JSON", "no columns"),
@@ -152,18 +162,63 @@ fn records_import_alike_however_a_spreadsheet_saves_them() {
 }
 
 #[test]
-fn doubtful_records_get_a_warning() {
+fn a_doubt_stops_the_import_and_names_the_option_that_settles_it() {
+    for (input, given, option, last) in [
+        ("fruit,colour\nplum,blue\n", "", "--heading", "2:plum=blue"),
+        ("plum,blue\n", "", "--no-heading", "1:plum=blue"),
+        ("a,\n", "", "--no-heading", "1:a="),
+        ("May report,\nfruit,colour\nplum,blue\n", "", "--no-heading --from-line 3", "3:plum=blue"),
+        ("# fruit, in May\nplum,blue\n", "", "--no-heading --from-line 2", "2:plum=blue"),
+        ("key,ttl,value\na,5,1\n", "", "--ignore ttl", "2:a=1"),
+        (r#"{"key":"a","value":"1","ttl":5}"#, "", "--ignore ttl", "1:a=1"),
+        (
+            r#"{"key":"YQ==","value":"MQ==","mod_revision":2,"lease":7}"#,
+            "--base64 all",
+            "--ignore lease",
+            "1:a=1",
+        ),
+        ("key, value\na, 1\n", "", "--verbatim", "2:a= 1"),
+        ("key,value\na ,1\n", "", "--verbatim", "2:a =1"),
+        ("key,value\n# a,1\n", "", "--verbatim", "2:# a=1"),
+        ("key,value\n4.00638E+12,a\n", "", "--verbatim", "2:4.00638E+12=a"),
+        ("key,value\na,'=1+1\n", "", "--verbatim", "2:a='=1+1"),
+        ("a,b,value\n,y,1\n", "--key-column a --key-column b", "--verbatim", "2:/y=1"),
+        (
+            "id,kg\nGrand Total:,x\n",
+            RECORDS,
+            "--verbatim",
+            r#"2:s/Grand Total:={"id":"Grand Total:","kg":"x"}"#,
+        ),
+        ("id,note\na,\\u{1b}\n", RECORDS, "--verbatim", r#"2:s/a={"id":"a","note":"\\u{1b}"}"#),
+    ] {
+        let (found, failure) = records(Cursor::new(input), keys(given));
+        let fixes = failure.unwrap_or_else(|| panic!("{input:?} is read")).texts().2.join("\n");
+        assert!(found.is_empty() && fixes.contains(option), "{input:?}: {fixes}");
+        assert_eq!(read(input, || keys(&format!("{given} {option}"))), last);
+    }
+}
+
+#[test]
+fn the_advice_on_numbers_works_as_printed() {
+    for (text, advice) in [
+        ("id,kg,zip,units,phone\n1,NA,007,2,+4930\n2,.5,8,\"2,2\",1\n", Some("kg")),
+        ("id,\"a,b\",2024,net\n1,1,2,3\n", Some("2,3,net")),
+        ("id;kg\n1;1.250\n", None),
+        ("id,kg\n1,\n", None),
+    ] {
+        let mut input = Input::begin(file(text), keys(RECORDS)).unwrap();
+        while input.next().unwrap().is_some() {}
+        let given = input.source.notes.iter().find_map(|note| note.split_once("--numbers "));
+        assert_eq!(given.map(|(_, columns)| columns), advice, "{text:?}");
+        if let Some(columns) = advice {
+            assert!(records(Cursor::new(text), keys(&format!("{RECORDS} --numbers {columns}"))).1.is_none());
+        }
+    }
+}
+
+#[test]
+fn json_that_sql_cannot_read_gets_a_warning() {
     for (text, note) in [
-        ("id,kg\na,x\nGrand Total:,x\n", "looks like a total"),
-        ("id,kg,code\n1,,007\n2,\"1,5\",8\n", "--numbers \"kg\""),
-        ("id,kg\n\n", "no rows"),
-        ("id, kg\na, x\n", "space after a separator"),
-        ("id,kg\na ,x\n", "ends with a space"),
-        ("id,kg\n4.00638E+12,x\n", "rounded"),
-        ("id,phone\na,'+49 30 1234\nb,\"'-1,5\"\n", "apostrophe"),
-        ("id,note\n'@a,it's \\u{e9}\n", "apostrophe"),
-        ("id,'+/-\na,x\n", "apostrophe"),
-        ("id,note\na,'tis \\u{1b}\n", "control character"),
         (
             r#"{"id":1,"p":2.5e-12} {"id":2,"p":2.5e-120} {"id":3,"p":1e100}"#,
             "entry 2, whose JSON has an exponent",
@@ -187,14 +242,40 @@ fn named_columns_become_numbers_or_are_refused() {
         ),
         ("id;kg\na;1,50\n", " --decimal ,", r#"{"id":"a","kg":1.50}"#),
         ("id;kg\na;1.250\n", " --decimal .", r#"{"id":"a","kg":1.250}"#),
-        ("id;kg\na;1.250\n", "", "may have a separator of thousands"),
-        ("id;kg\na;1.250\n", " --decimal ,", "not a plain number"),
-        ("id;kg\na;1,50\n", "", "not a plain number"),
-        ("id,kg\na,12 kg\n", "", "not a plain number"),
+        ("id;kg\na;1.250\n", "", "a decimal mark or a separator of thousands"),
+        ("id;kg\na;1.250\n", " --decimal ,", r#""kg":1250}"#),
+        ("id;kg\na;-1.234,5\n", " --decimal ,", r#""kg":-1234.5}"#),
+        ("id;kg\na;1.25\n", " --decimal ,", "column \"kg\" is not a number"),
+        ("id;kg\na;1,50\n", "", "no number with a decimal point"),
+        ("id,kg\na,\"1,250\"\n", "", "a decimal mark or a separator of thousands"),
         ("id,lb\na,1\n", "", "no heading \"kg\""),
     ] {
         let told = read(input, || keys(&format!("{RECORDS} --numbers kg{options}")));
         assert!(told.contains(expected), "{input}: {told}");
+    }
+}
+
+#[test]
+fn each_spelling_with_one_meaning_is_a_number() {
+    let stored =
+        |cell: &str| read(format!("id,kg\na,\"{cell}\"\n"), || keys(&format!("{RECORDS} --numbers kg")));
+    for (cell, json) in [
+        (".097", "0.097"),
+        ("-.5", "-0.5"),
+        ("+5", "5"),
+        ("5.", "5"),
+        ("007", "7"),
+        ("0", "0"),
+        ("\u{2212}2.50E+05", "-2.50E+05"),
+        ("1,234.5", "1234.5"),
+        ("1\u{202f}234\u{202f}567", "1234567"),
+        ("NA", "null"),
+        ("#N/A", "null"),
+    ] {
+        assert_eq!(stored(cell), format!(r#"2:s/a={{"id":"a","kg":{json}}}"#));
+    }
+    for cell in [".", "-", "1e", "e5", "12 kg", "1 23", "1.2.3", "--1", "5%", "0x10", "Inf", "2024-01-01"] {
+        assert!(stored(cell).contains("column \"kg\" is not a number"), "{cell}");
     }
 }
 
@@ -207,6 +288,8 @@ fn an_object_keeps_its_order_and_its_digits() {
     for input in [format!("{first}\n{second}\n"), format!("\u{feff}[\r\n  {first},\r\n  {second}\r\n]")] {
         assert_eq!(read(input, || keys(RECORDS)), expected);
     }
+    let two_fields = read(r#"{"a":"x","b":1}"#, || keys("--records --key-column b --key-column a"));
+    assert_eq!(two_fields, r#"1:1/x={"a":"x","b":1}"#);
     assert_eq!(read("key,value\na,1\n", || keys("--prefix p/")), "2:p/a=1");
 }
 
@@ -261,29 +344,18 @@ fn an_answer_settles_a_guess() {
         source.ask = ask;
         Input::begin(source, keys("")).ok().map(|mut input| shown(&input.next().unwrap().unwrap().value))
     };
-    for (text, yes, no) in [
-        ("Shipment,Status\nS1,late\n", "late", Some("Status")),
-        ("A=a,b\n", "b", None),
-        (CONSUL, "1", Some("MQ==")),
-    ] {
-        assert_eq!(first_value(text, |_| Some(true)).as_deref(), Some(yes));
-        assert_eq!(first_value(text, |_| Some(false)).as_deref(), no);
-    }
+    assert_eq!(first_value(CONSUL, |_| Some(true)).as_deref(), Some("1"));
+    assert_eq!(first_value(CONSUL, |_| Some(false)).as_deref(), Some("MQ=="));
 }
 
 #[test]
-fn what_is_not_imported_is_named_once() {
+fn a_warning_comes_once() {
     let page =
         r#"{"entries":[{"key":"a","value":"","revision":"1.0","expires_ms":2000000000000}],"next":"/v1"}"#;
     assert_eq!(records(Cursor::new(page), keys("")).0[0].expires_ms, Some(2_000_000_000_000));
-    for (text, note) in [
-        (page, "next page"),
-        ("key,ttl,value\na,5,1\n", r#"columns are not imported: "ttl""#),
-        (r#"{"key":"a","value":"","ttl":5}[{"key":"b","value":"","ttl":5}]"#, r#"not imported: "ttl""#),
-        ("key,value\n4.00638E+12,a\n4.00638E+12,b\n", "rounded"),
-        ("key,value\na,'=1+1\n", "apostrophe"),
-        ("key,value\na,1e100\nb,{1e100\nc,[1e100]\n", "no field of line 4"),
-    ] {
+    for (text, note) in
+        [(page, "next page"), ("key,value\na,1e100\nb,{1e100\nc,[1e100]\n", "no field of line 4")]
+    {
         let mut input = Input::begin(file(text), keys("")).unwrap();
         while input.next().unwrap().is_some() {}
         assert!(matches!(&input.source.notes[..], [only] if only.contains(note)), "{:?}", input.source.notes);
@@ -307,16 +379,13 @@ fn every_form_of_a_list_gives_back_its_bytes() {
         "\u{202e}\u{feff}\u{1a}".as_bytes(),
     ];
     let pairs: Vec<_> = odd.into_iter().zip(odd.into_iter().skip(1).chain([&b""[..]])).collect();
-    let rows: String =
-        pairs.iter().map(|(key, value)| format!("{}\t7.0\t{}\n", shown(key), shown(value))).collect();
     let entries: Vec<_> = pairs
         .iter()
         .map(|(key, value)| json!({ "expires": null, "key": Bytes::of(key), "value": Bytes::of(value) }))
         .collect();
     let list = json!({ "current": true, "entries": entries, "height": 1234, "next": { "hex": "ff" } });
     let each_on_a_line = entries.iter().map(|entry| format!("{entry}\n")).collect();
-    let text = format!("KEY\tREVISION\tVALUE\n{rows}");
-    for form in [text, format!("{list:#}"), list.to_string(), json!(entries).to_string(), each_on_a_line] {
+    for form in [format!("{list:#}"), list.to_string(), json!(entries).to_string(), each_on_a_line] {
         let (found, failure) = records(Drip(Cursor::new(form.repeat(2).into_bytes())), keys(""));
         let found: Vec<_> = found.iter().map(|record| (&record.key[..], &record.value[..])).collect();
         assert!(failure.is_none() && found == pairs.repeat(2), "{form}: {failure:?} {found:?}");
@@ -338,9 +407,8 @@ fn every_line_is_an_entry() {
 #[test]
 fn a_record_does_not_wait_for_the_next() {
     for (input, content) in [
-        ("a,1\n", keys("")),
+        ("a,1\n", keys("--no-heading")),
         ("key;value\r\na;1\r\n", keys("")),
-        ("KEY\tREVISION\tVALUE\na\t1.0\t1\n", keys("")),
         (r#"{"key":"a","value":"1"}"#, keys("")),
         ("1\n", lines(1)),
     ] {
@@ -352,8 +420,8 @@ fn a_record_does_not_wait_for_the_next() {
 #[test]
 fn an_endless_record_is_refused_after_a_few_mebibytes() {
     for (start, byte, content, why) in [
-        ("a,1\nb,", b'x', keys(""), "longer than"),
-        ("a,1\nb,\"\n", b'x', keys(""), "not closed"),
+        ("key,value\nb,", b'x', keys(""), "longer than"),
+        ("key,value\nb,\"\n", b'x', keys(""), "not closed"),
         (r#"[{"key":""#, b'x', keys(""), "longer than"),
         ("", b'x', lines(1), "longer than"),
     ] {

@@ -12,6 +12,18 @@ pub(super) const KV_DELETE: Document<Written> = Document::new("kv.delete");
 pub(super) const KV_PUT: Document<Written> = Document::new("kv.put");
 
 #[derive(Serialize, ToSchema)]
+pub(super) struct DeletedPrefix {
+    pub(super) prefix: Bytes,
+    pub(super) dry_run: bool,
+    /// The number of keys that were removed, or found in a dry run.
+    pub(super) count: u64,
+    #[schema(required)]
+    pub(super) last_height: Option<u64>,
+}
+
+pub(super) const KV_DELETE_PREFIX: Document<DeletedPrefix> = Document::new("kv.delete-prefix");
+
+#[derive(Serialize, ToSchema)]
 pub(super) struct Got {
     pub(super) key: Bytes,
     pub(super) value: Bytes,

@@ -1,11 +1,12 @@
 //! `quorate kv get`: reads one key, with the guarantee that the user chooses.
 
 use super::documents::{Got, KV_GET, Proof};
+use super::prefix::of_other_keys;
 use crate::checks::has_keys;
 use crate::commands::ledger::receipt::write_proof;
 use crate::commands::ledger::sealing::{Item, Open, Opening, does_not_open};
 use crate::context::Context;
-use crate::escape::quoted;
+use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::options::{KeyUse, duration};
@@ -86,7 +87,14 @@ pub(super) async fn run(context: &Context, asked: &Get) -> Result {
     let client = context.client((asked.key_use() == KeyUse::Signs).then_some(how.valid_for)).await?;
     has_keys(&client).await?;
     let opening = open.read(context, client.trust().ledger())?;
-    let found = read(context, &client, asked).await?;
+    let found = match read(context, &client, asked).await {
+        Err(failure) if failure.code == ErrorCode::NotFound => {
+            let Some(stem) = of_other_keys(&client, name).await else { return Err(failure) };
+            let list = format!("quorate kv list --prefix={}", shell_word(stem));
+            return Err(failure.fix(format!("other keys begin with {}; to list them: {list}", quoted(stem))));
+        }
+        found => found?,
+    };
     print(context, &client, name, found, &opening).await
 }
 

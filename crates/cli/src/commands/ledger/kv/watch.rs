@@ -1,6 +1,7 @@
 //! `quorate kv watch`: finds the changes to the watched keys.
 
 use super::documents::{Changed, KV_WATCH};
+use super::prefix::of_other_keys;
 use crate::checks::has_keys;
 use crate::commands::ledger::sealing::{Checks, Item, WatchOpen};
 use crate::context::Context;
@@ -31,6 +32,14 @@ pub(super) async fn follow(
         None => format!("kv watch --prefix {}", shell_word(prefix)),
     };
     let mut feed = Feed::open(context, &client, watch, subject).await?;
+    if let Some(name) = name
+        && let Some(stem) = of_other_keys(&client, name).await
+    {
+        let all = format!("quorate kv watch --prefix={}", shell_word(stem));
+        context
+            .output
+            .note(format!("this watches one key, which is not set; for those that begin with it: {all}"));
+    }
     let from = feed.height();
     let mut changes = client.kv().watch(name.unwrap_or(prefix), from);
     let gap = feed.wait(async || changes.expiry_gap().await).await?;

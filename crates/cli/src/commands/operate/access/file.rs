@@ -3,38 +3,52 @@
 //! Each row of such a list grants access. So the reader refuses a row whose meaning is in doubt,
 //! and reports every line that it passes over.
 
-mod headings;
-mod records;
-
-use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
 use crate::governance::progress::SkippedLine;
+use crate::lookalikes::is_invisible;
 use crate::names::word;
-use crate::text_files;
-use headings::{Headings, find_by_order};
+use crate::table::{self, Column, Fault, Row, Source, excerpt};
+use clap::Args;
 use quorate_crypto::public_key_from_text;
 use quorate_types::text_file::{self, TextFileError, is_control};
 use quorate_types::{NamedKey, PublicKey, limits};
-use records::{KEY_BEGINS, Record, SEPARATORS, comment, key_in, may_be_comment, mentions_key, unpadded};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// How many line numbers a note names for each reason.
 const MAX_TOLD: usize = 20;
-/// How `client list` begins the state of a key that may not write, or not for long.
-const BARRED: [&str; 3] = ["frozen since block ", "removed in block ", "replaced in block "];
-/// The words with which people mark such a key.
+/// How many rows may stand above the first key.
+const MAX_TITLES: usize = 100;
+/// The prefix of every public key in text form.
+const KEY_BEGINS: &str = "qpk1";
+/// The headings of the column with the names, the best one first.
+const NAMES: [&str; 3] = ["name", "client name", "client"];
+/// The words with which `client list` and people mark a key that may not write.
 const BARRING: [&str; 8] =
     ["frozen", "removed", "replaced", "revoked", "inactive", "disabled", "blocked", "deleted"];
+const FORM: &str = "write a client on each line: NAME,KEY; to leave a line out, begin it with #";
 
-/// Why a line, or a part of it, adds no client.
+/// What the user says about a list.
+#[derive(Clone, Debug, Default, Args)]
+#[group(skip)]
+pub(crate) struct Form {
+    /// The rows of the file above its first key are titles and a heading, whatever they say
+    #[arg(long, requires = "file", conflicts_with_all = ["name", "public"])]
+    heading: bool,
+    /// Leave out these columns of the file, by heading or by number from 1. Any other filled column
+    /// besides name and key stops the command
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', value_parser = Column::parse)]
+    #[arg(requires = "file", conflicts_with_all = ["name", "public"])]
+    ignore: Vec<Column>,
+}
+
+/// Why a line adds no client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Skipped {
     Title,
     Comment,
     CommentedKey,
     Barred,
-    KeyInRemark,
 }
 
 impl Skipped {
@@ -44,7 +58,6 @@ impl Skipped {
             Self::Comment => "a comment",
             Self::CommentedKey => "a key that is commented out",
             Self::Barred => "a key that is marked as frozen, removed or replaced",
-            Self::KeyInRemark => "a further key in a remark",
         }
     }
 }
@@ -56,8 +69,6 @@ pub(super) struct List {
     /// The line of each key, if the clients come from a file.
     lines: BTreeMap<PublicKey, usize>,
     skipped: Vec<(usize, Skipped)>,
-    /// The headings of columns that have no effect, such as "role" or "expires".
-    unused: BTreeSet<String>,
 }
 
 impl List {
@@ -83,9 +94,7 @@ impl List {
             let noun = if lines.len() == 1 { "line" } else { "lines" };
             format!("skipped {}: {noun} {}", why.text(), some_of(lines.iter().map(usize::to_string)))
         };
-        let unused = Vec::from_iter(self.unused.iter().cloned()).join(", ");
-        let unused = (!unused.is_empty()).then(|| format!("these columns have no effect: {unused}"));
-        by_reason.into_iter().map(note).chain(unused).collect()
+        by_reason.into_iter().map(note).collect()
     }
 
     /// Everything that was skipped, for a JSON document.
@@ -102,227 +111,300 @@ pub(super) fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
 }
 
 /// Reads a file that lists one client per row. `docs/operate/access.md` describes its forms.
-pub(super) fn read(path: &Path) -> Result<List> {
-    let text = text_files::read_at_most(path, text_file::MAX_BYTES).map_err(|error| {
-        let failure = text_files::refused(path, &error);
-        match error {
-            TextFileError::Io(_) | TextFileError::TooLarge { .. } => failure,
-            // The file does not say which code page it has, and a wrong guess would misspell a name
-            // for ever.
-            TextFileError::Encoding { line, .. } => Failure::input(
-                format!("{} is not saved as UTF-8", path.display()),
-                format!("line {line} has a letter in another encoding, as Excel's plain \"CSV\" writes it"),
-            )
-            .fix("in the spreadsheet, choose Save As, and the type \"CSV UTF-8\"")
-            .fix(format!(
-                "or convert it, here from Western Europe's encoding: iconv -f WINDOWS-1252 -t UTF-8 {} > utf8.csv",
-                shell_word(path.as_os_str().as_encoded_bytes())
-            )),
-            _ => Failure::input(format!("{} cannot be read", path.display()), error.to_string()).fix(
-                "in the spreadsheet, save the list as \"CSV UTF-8\"; a workbook such as .xlsx cannot be read",
-            ),
-        }
-    })?;
-    parse(&text).map_err(|(line, why)| match line {
-        0 => Failure::input(format!("{} names no client", path.display()), why)
-            .fix("write a client on each line: NAME,KEY"),
-        line => Failure::input(format!("line {line} of {} is not a valid client entry", path.display()), why)
-            .fix("write a client on each line: NAME,KEY; with more columns, begin with the headings: name,key,remark")
-            .fix("to leave a line out, begin it with #"),
-    })
+pub(super) fn read(path: &Path, form: &Form) -> Result<List> {
+    parse(Source::open(path)?, form)
 }
 
-/// Parses the clients in `text`. On error, returns the first bad line's number and a description of
-/// the problem. Line number 0 means that the error concerns the whole text.
-fn parse(text: &str) -> Result<List, (usize, String)> {
-    // An editor that took the file for Windows-1252 has turned its byte-order mark into letters.
-    let text = text.replace("ï»¿", "").replace("\r\n", "\n").replace('\r', "\n");
-    let mut reader = Reader { separators: SEPARATORS.to_vec(), line: 1, ..Reader::default() };
-    let mut rest = text.as_str();
-    while !rest.is_empty() {
-        let bytes = reader.take(rest).map_err(|why| (reader.line, why))?;
-        reader.line += rest[..bytes].matches('\n').count() + 1;
-        rest = rest.get(bytes + 1..).unwrap_or_default();
-    }
+fn parse(mut source: Source, form: &Form) -> Result<List> {
+    source.begin()?;
+    let mut reader = Reader { form, name: source.name.clone(), list: List::default() };
+    let (above, rows) = reader.rows(&mut source).map_err(|fault| source.bad(fault))?;
+    reader.take(&above, &rows)?;
+    reader.list.skipped.sort_unstable();
     if reader.list.clients.is_empty() {
         let why = ["it has no line with a key to add".to_owned()].into_iter().chain(reader.list.notes());
-        return Err((0, why.collect::<Vec<_>>().join("; ")));
+        let why = Vec::from_iter(why).join("; ");
+        return Err(Failure::input(format!("{} names no client", reader.name), why).fix(FORM));
     }
     Ok(reader.list)
 }
 
-#[derive(Default)]
-struct Reader {
+/// A row, after the number of its first line.
+type Numbered = (usize, Row);
+
+struct Reader<'a> {
+    form: &'a Form,
+    name: String,
     list: List,
-    /// The number of the line on which the present record begins.
-    line: usize,
-    /// The separators to try. A list that was put together from several files may mix them.
-    separators: Vec<char>,
-    headings: Option<Headings>,
-    /// Whether a row with a key was read.
-    has_rows: bool,
-    /// The line of the first row with more than two columns, and the columns of its name and key.
-    first_wide: Option<(usize, (usize, usize))>,
 }
 
-impl Reader {
-    fn skip(&mut self, why: Skipped) {
-        self.list.skipped.push((self.line, why));
+impl Reader<'_> {
+    fn bad(&self, line: usize, why: impl Into<String>, fix: impl Into<String>) -> Failure {
+        Fault::new(why, fix).at(&format!("line {line} of {}", self.name))
     }
 
-    /// Reads the record at the start of `text`, and returns its length.
-    fn take(&mut self, text: &str) -> Result<usize, String> {
-        let line = text.split('\n').next().unwrap_or_default();
-        let start = unpadded(line, &self.separators);
-        if let Some(remark) = comment(start) {
-            return self.take_comment(text, line, remark);
-        }
-        if start.starts_with("/*") || start.starts_with("<!--") {
-            return Err("it begins a comment that may span several lines".to_owned());
-        }
-        if let Some(separator) = announced(start).filter(|_| !self.has_rows) {
-            self.separators = vec![separator];
-            return Ok(line.len());
-        }
-        if let Some(row) = listed(line) {
-            self.take_row(&row, Ok((0, 1)))?;
-            return Ok(line.len());
-        }
-        let mut records: Vec<Record> = self.records(text).collect();
-        let is_whole = records.len() == self.separators.len();
-        // A wrong separator can isolate a key in a remark, so prefer that of the headings, and then
-        // the one that isolates the first key.
-        let own = self.headings.as_ref().map(|headings| headings.record.separator);
-        let key_before = |row: &Record| {
-            row.keys().next().map(|key| row.cells[..key].iter().any(|cell| mentions_key(cell)))
-        };
-        let rows = records.iter().filter(|row| row.keys().next().is_some());
-        if let Some(row) = rows.min_by_key(|row| (Some(row.separator) != own, key_before(row))) {
-            let columns = match self.headings.as_ref().filter(|_| Some(row.separator) == own) {
-                Some(headings) => headings.find(row),
-                None => find_by_order(row),
+    /// Reads the rows above the first key, and the others. That key shows what separates the cells.
+    fn rows(&mut self, source: &mut Source) -> Result<(Vec<Numbered>, Vec<Numbered>), Fault> {
+        let mut separators = table::separators(source, None);
+        let (mut above, mut rows) = (Vec::new(), Vec::new());
+        while let Some(end) = source.line_at(0)? {
+            if source.bytes_read > text_file::MAX_BYTES || above.len() > MAX_TITLES * separators.len() {
+                let large = TextFileError::TooLarge { most: text_file::MAX_BYTES }.to_string();
+                let why =
+                    if rows.is_empty() { "no line up to here has a public key".to_owned() } else { large };
+                return Err(Fault::new(why, "check that this is the right file"));
+            }
+            let line = usize::try_from(source.line).unwrap_or(usize::MAX);
+            let text = String::from_utf8_lossy(&source.rest()[..end.end]).into_owned();
+            let readings = table::readings(source, 0, &separators);
+            if is_comment(&text) {
+                let longest = readings.unwrap_or_default().iter().map(|row| (row.next, row.lines)).max();
+                let (next, lines) = longest.unwrap_or((end.next, 1));
+                if mentions_key(&String::from_utf8_lossy(&source.rest()[end.next..next])) {
+                    return Err(Fault::new(
+                        "it is a comment, but its quotes enclose a later line with a key",
+                        FORM,
+                    ));
+                }
+                let why = if mentions_key(&text) { Skipped::CommentedKey } else { Skipped::Comment };
+                self.list.skipped.push((line, why));
+                source.consume(next, lines);
+                continue;
+            }
+            let mut readings = readings?;
+            // A wrong separator can isolate a key in a remark, but not the first key.
+            let has_key = |row: &Row| {
+                let first = row.filled().find(|column| mentions_key(row.text(*column)));
+                first.is_some_and(|column| is_key(cell(row, column)))
             };
-            self.take_row(row, columns)?;
-            return Ok(row.bytes);
+            let found = match rows.is_empty() {
+                true => readings
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, row)| has_key(row))
+                    .max_by_key(|(_, row)| row.cells.len() > 1)
+                    .map(|(at, _)| at),
+                false => Some(0),
+            };
+            let (next, lines) =
+                readings.iter().map(|row| (row.next, row.lines)).max().unwrap_or((end.next, 1));
+            if readings.iter().any(|row| row.filled().all(|column| cell(row, column).is_empty())) {
+                source.consume(next, lines);
+            } else if let Some(found) = found {
+                let row = readings.swap_remove(found);
+                source.consume(row.next, row.lines);
+                separators = vec![row.separator];
+                above.retain(|(_, title): &Numbered| title.separator == row.separator);
+                rows.push((line, row));
+            } else if mentions_key(&String::from_utf8_lossy(&source.rest()[..next])) {
+                let fix = "separate the columns by commas, semicolons or tabs";
+                return Err(Fault::new("its key has no column of its own", fix));
+            } else {
+                above.extend(readings.into_iter().map(|row| (line, row)));
+                source.consume(next, lines);
+            }
         }
-        records.sort_by_key(|record| (record.bytes, record.filled().count()));
-        let record = records.pop().filter(|record| is_whole || record.bytes > line.len());
-        let record = record.ok_or("a quote is not closed")?;
-        let bytes = record.bytes;
-        self.take_keyless(record, &text[..bytes])?;
-        Ok(bytes)
+        Ok((above, rows))
     }
 
-    /// The record at the start of `text`, as each of the separators splits it.
-    fn records(&self, text: &str) -> impl Iterator<Item = Record> {
-        self.separators.iter().filter_map(move |separator| Record::at(text, *separator))
-    }
+    fn take(&mut self, above: &[Numbered], rows: &[Numbered]) -> Result {
+        let Some((first_line, first)) = rows.first() else { return Ok(()) };
+        let named = Vec::from_iter(self.form.ignore.iter().filter_map(Column::name));
+        let is_known = |row: &Row| {
+            let has_key = row.names().iter().any(|name| name.to_lowercase().contains("key"));
+            (has_key && NAMES.iter().any(|name| row.has(name)))
+                || (!named.is_empty() && named.iter().all(|name| row.has(name)))
+        };
+        let known = above.iter().position(|(_, row)| is_known(row));
+        if let Some((line, _)) = known.and_then(|at| above.get(at + 1)) {
+            return Err(self.bad(
+                *line,
+                format!("it has no public key (a key begins with {KEY_BEGINS})"),
+                FORM,
+            ));
+        }
+        self.list.skipped.extend(above.iter().map(|(line, _)| (*line, Skipped::Title)));
+        let heading = above.last().map(|(_, row)| row).filter(|row| row.filled().count() > 1);
+        let width = rows.iter().map(|(_, row)| row.cells.len()).max().unwrap_or_default();
+        let headings = heading.map_or_else(|| vec![String::new(); width], Row::names);
+        let ignored = self.form.ignore.iter().map(|column| column.under(&headings));
+        let ignored = ignored.collect::<Result<Vec<_>, _>>();
+        let ignored = ignored.map_err(|why| self.bad(*first_line, why, "correct --ignore"))?;
+        let headed = |names: &[&str]| {
+            let is =
+                |name: &str, at: &usize| headings[*at].eq_ignore_ascii_case(name) && !ignored.contains(at);
+            names.iter().find_map(|name| (0..headings.len()).find(|at| is(name, at)))
+        };
+        let key = headed(&["key", "public key"])
+            .or_else(|| first.filled().find(|at| is_key(cell(first, *at)) && !ignored.contains(at)))
+            .ok_or_else(|| {
+                self.bad(*first_line, "its key is in a column that is ignored", "correct --ignore")
+            })?;
+        let headed_name = headed(&NAMES).filter(|name| *name != key);
 
-    fn take_comment(&mut self, text: &str, line: &str, remark: &str) -> Result<usize, String> {
-        let bytes = self.records(text).map(|record| record.bytes).max().unwrap_or(line.len());
-        if mentions_key(&text[line.len()..bytes]) {
-            return Err("it is a comment, but its quotes enclose a later line with a key".to_owned());
+        let (mut clients, mut others) = (Vec::new(), BTreeSet::new());
+        for (line, row) in rows {
+            if let Some(why) = skipped(row, key, headed_name, heading) {
+                self.list.skipped.push((*line, why));
+                continue;
+            }
+            if !is_key(cell(row, key)) {
+                let why =
+                    format!("it has no public key in column {} (a key begins with {KEY_BEGINS})", key + 1);
+                return Err(self.bad(
+                    *line,
+                    why,
+                    format!("put a name that contains the separator in quotes; {FORM}"),
+                ));
+            }
+            let says_more = |at: &usize| {
+                let is_state = headings
+                    .get(*at)
+                    .is_some_and(|name| ["state", "status"].contains(&&*name.to_lowercase()));
+                *at != key
+                    && !ignored.contains(at)
+                    && !(is_state && cell(row, *at).eq_ignore_ascii_case("active"))
+            };
+            others.extend(row.filled().filter(|at| !cell(row, *at).is_empty()).filter(says_more));
+            clients.push((*line, row));
         }
-        if mentions_key(line) {
-            self.skip(Skipped::CommentedKey);
-            return Ok(bytes);
+        let Some((line, _)) = clients.first() else { return Ok(()) };
+        let name = headed_name.or(others.first().copied());
+        let name = name.ok_or_else(|| self.bad(*line, "the name of the client is missing", FORM))?;
+        let length = heading.unwrap_or(first).cells.len();
+        for (line, row) in &clients {
+            // The cells up to the key are in place, since the key is.
+            if row.width() > headings.len() || (name > key && length > 2 && row.cells.len() != length) {
+                let why = format!("it has {} cells, but the table has {length} columns", row.cells.len());
+                return Err(self.bad(
+                    *line,
+                    why,
+                    "write empty cells too, and put a cell that contains the separator in quotes",
+                ));
+            }
         }
-        // Headings may be commented out, or begin with a column called #.
-        if !self.has_rows && !self.headings.as_ref().is_some_and(Headings::are_certain) {
-            let is_column = remark.trim_start_matches(['"', ' ']).starts_with(&self.separators[..]);
-            let records = self.records(if is_column { line } else { remark });
-            let found = records.filter_map(Headings::of).find(Headings::are_certain);
-            self.headings = found.or(self.headings.take());
+        let others = Vec::from_iter(others.into_iter().filter(|at| *at != name));
+        if !others.is_empty() {
+            return Err(self.further(&clients, &headings, name, &others));
         }
-        self.skip(Skipped::Comment);
-        Ok(bytes)
-    }
-
-    /// Takes a record that has no key in a cell of its own. `text` is that record's text.
-    fn take_keyless(&mut self, record: Record, text: &str) -> Result<(), String> {
-        if unpadded(text, &self.separators).is_empty() {
-            return Ok(());
+        if let Some((line, row)) = above.last().filter(|_| known.is_none() && !self.form.heading) {
+            let why =
+                format!("it has no public key, and is no heading such as name,key: it reads {}", row.told());
+            return Err(self.bad(
+                *line,
+                why,
+                "if it is a heading or a title, pass --heading; if it is a client, add its key",
+            ));
         }
-        if mentions_key(text) {
-            return Err(
-                "its key has no column of its own; separate the columns by commas, semicolons or tabs"
-                    .to_owned(),
-            );
+        for (line, row) in clients {
+            self.add(line, row, name, key).map_err(|why| self.bad(line, why, FORM))?;
         }
-        let is_repeated = self.headings.as_ref().is_some_and(|first| first.record.cells == record.cells);
-        let has_mistyped_key = record
-            .cells
-            .iter()
-            .any(|cell| cell.len() > 40 && cell.bytes().all(|byte| byte.is_ascii_alphanumeric()));
-        // Among the rows, this may be a client whose key is missing, or a title such as "former
-        // clients" that changes the meaning of the rows below.
-        let is_certain = |headings: &Option<Headings>| headings.as_ref().is_some_and(Headings::are_certain);
-        let headings = Headings::of(record);
-        let is_late = self.has_rows || (is_certain(&self.headings) && !is_certain(&headings));
-        if has_mistyped_key || (is_late && !is_repeated) {
-            return Err(format!("it has no public key (a key begins with {KEY_BEGINS})"));
-        }
-        self.headings = headings.or(self.headings.take());
-        self.skip(Skipped::Title);
         Ok(())
     }
 
-    /// Takes a `row` with a key. `columns` are those of its name and its key.
-    fn take_row(&mut self, row: &Record, columns: Result<(usize, usize), String>) -> Result<(), String> {
-        self.has_rows = true;
-        let (name, key) = columns?;
-        let is_mark = |cell: &String| comment(cell).is_some_and(str::is_empty);
-        if comment(row.cell(name)).is_some() || row.cells[..key].iter().any(is_mark) {
-            self.skip(Skipped::CommentedKey);
-            return Ok(());
-        }
-        let mut remarks = row.filled().filter(|column| ![name, key].contains(column));
-        let after_key = row.cell(key).split_once(' ').map_or("", |(_, remark)| remark);
-        if is_barred(after_key) || remarks.any(|column| is_barred(row.cell(column))) {
-            self.skip(Skipped::Barred);
-            return Ok(());
-        }
-        if row.filled().take(1).chain([name]).any(|column| may_be_comment(row.cell(column))) {
+    /// The failure of a list with `others` columns besides those of the `name` and the key.
+    fn further(
+        &self,
+        clients: &[(usize, &Row)],
+        headings: &[String],
+        name: usize,
+        others: &[usize],
+    ) -> Failure {
+        let told = |at: &usize| {
+            let cells = BTreeSet::from_iter(
+                clients.iter().map(|(_, row)| cell(row, *at)).filter(|cell| !cell.is_empty()),
+            );
+            let some = Vec::from_iter(cells.into_iter().take(3).map(excerpt)).join(", ");
+            format!("column {} has {some}", table::selection(headings, &[*at]))
+        };
+        let why = format!(
+            "further columns may say who shall write, or hold the names: {}",
+            Vec::from_iter(others.iter().take(MAX_TOLD).map(told)).join("; ")
+        );
+        Failure::input(format!("{} has more than names and keys", self.name), why)
+            .fix(format!(
+                "to add the clients whatever these columns say, with names such as {}, pass --ignore {}",
+                excerpt(cell(clients[0].1, name)),
+                table::selection(headings, others)
+            ))
+            .fix("if the names are in another column, pass --ignore with all columns but that one and the key's")
+    }
+
+    fn add(&mut self, line: usize, row: &Row, name: usize, key: usize) -> Result<(), String> {
+        if row.filled().take(1).chain([name]).any(|column| may_be_comment(cell(row, column))) {
             return Err("it begins like a comment; add a client with such a name by itself".to_owned());
         }
-        let is_words = |remark: &str| !remark.starts_with(|letter: char| letter.is_ascii_digit());
-        if row.cells[..key].iter().any(|cell| comment(cell).is_some_and(is_words)) {
-            return Err("a column before its key begins like a comment".to_owned());
+        let (whole, name) = (row.text(name), cell(row, name));
+        // `client list` prints odd names as JSON strings.
+        if (name.starts_with('"') && !whole.starts_with('"'))
+            || (row.separator == b'\t' && name.contains("\\\\"))
+        {
+            return Err(format!("the quotes or backslashes in {} may not belong to the name", word(name)));
         }
-        if let Some(headings) = &self.headings {
-            headings.check_state(row, [name, key])?;
-            self.list.unused.extend(headings.unused(row, [name, key]));
-        }
-        if row.cells.len() > 2 {
-            let (line, columns) = *self.first_wide.get_or_insert((self.line, (name, key)));
-            if columns != (name, key) {
-                return Err(format!("its name and key are in other columns than those of line {line}"));
-            }
-        }
-        let (name, text) = (row.cell(name), key_in(row.cell(key)).unwrap_or_default());
         if mentions_key(name) {
             return Err("its name contains a key".to_owned());
         }
         check_name(name)?;
-        let key = public_key_from_text(text).map_err(|error| error.to_string())?;
-        if let Some(other) = self.list.lines.insert(key, self.line) {
+        let key = public_key_from_text(cell(row, key)).map_err(|error| error.to_string())?;
+        if let Some(other) = self.list.lines.insert(key, line) {
             return Err(format!("line {other} has the same key"));
-        }
-        if row.cells.iter().any(|cell| mentions_key(cell.strip_prefix(text).unwrap_or(cell))) {
-            self.skip(Skipped::KeyInRemark);
         }
         self.list.clients.push(NamedKey { name: name.to_owned(), key });
         Ok(())
     }
 }
 
-/// The separator that a line such as `sep=;` announces.
-fn announced(line: &str) -> Option<char> {
-    let (start, rest) = line.split_at_checked("sep=".len())?;
-    let separator =
-        rest.chars().next().filter(|letter| !"\"#/".contains(*letter) && !letter.is_alphanumeric())?;
-    (start.eq_ignore_ascii_case("sep=") && unpadded(rest, &[separator, ',', ';']).is_empty())
-        .then_some(separator)
+/// Why `row` adds no client, if it says so. It has its `key` in that column, and perhaps its `name` in that one.
+fn skipped(row: &Row, key: usize, name: Option<usize>, heading: Option<&Row>) -> Option<Skipped> {
+    if heading.is_some_and(|heading| heading.names() == row.names()) {
+        return Some(Skipped::Title);
+    }
+    let name = name.or_else(|| row.filled().find(|column| *column != key))?;
+    if is_comment(cell(row, name)) {
+        return Some(Skipped::CommentedKey);
+    }
+    row.filled().any(|column| column != name && is_barred(cell(row, column))).then_some(Skipped::Barred)
+}
+
+/// Whether `letter` shows nothing. The last two ranges belong to the letter before them, as in an emoji.
+fn is_blank(letter: char) -> bool {
+    letter.is_whitespace()
+        || (is_invisible(letter) && !matches!(letter, '\u{fe00}'..='\u{fe0f}' | '\u{e0000}'..='\u{e0fff}'))
+}
+
+/// The text of a cell. An editor that took the file for Windows-1252 has made letters of its byte-order mark.
+fn cell(row: &Row, column: usize) -> &str {
+    row.text(column).trim_start_matches("ï»¿").trim_matches(is_blank)
+}
+
+/// Whether `text` begins with `#` or `//`, after the empty cells and quotes that a spreadsheet adds.
+fn is_comment(text: &str) -> bool {
+    let text = text
+        .trim_start_matches("ï»¿")
+        .trim_start_matches(|sign| is_blank(sign) || ",;|\"'“”„‘’".contains(sign));
+    text.starts_with(['#', '＃']) || text.starts_with("//")
+}
+
+/// Whether `text` begins like a comment of some other language.
+fn may_be_comment(text: &str) -> bool {
+    let signs = text.split(char::is_alphanumeric).next().unwrap_or_default();
+    signs.contains(['#', '＃', '♯', '/'])
+        || signs.starts_with(|first| ";-–—%\\*<>!'‘’~:=".contains(first))
+        || text.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("rem "))
+}
+
+/// Whether `cell` is a public key, right or mistyped.
+fn is_key(cell: &str) -> bool {
+    cell.get(..KEY_BEGINS.len()).is_some_and(|start| start.eq_ignore_ascii_case(KEY_BEGINS))
+        && cell.bytes().all(|byte| byte.is_ascii_alphanumeric())
+}
+
+/// Whether a key is anywhere in `text`. A mere mention, such as "qpk1...", is none.
+fn mentions_key(text: &str) -> bool {
+    text.as_bytes().windows(KEY_BEGINS.len() + 8).any(|some| {
+        let (start, rest) = some.split_at(KEY_BEGINS.len());
+        start.eq_ignore_ascii_case(KEY_BEGINS.as_bytes()) && rest.iter().all(u8::is_ascii_alphanumeric)
+    })
 }
 
 /// Whether `cell` is a mark such as "Revoked", "# removed in May" or "blocked 2026-03-01". A remark
@@ -335,18 +417,6 @@ fn is_barred(cell: &str) -> bool {
     };
     words.next().is_some_and(|first| BARRING.iter().any(|word| first.eq_ignore_ascii_case(word)))
         && words.next().is_none_or(is_when)
-}
-
-/// Reads a line that `client list` has printed, to a pipe or to a terminal. Its names are quoted as
-/// in JSON, and its states contain commas.
-fn listed(line: &str) -> Option<Record> {
-    let (name, rest) = line.split_at(line.rfind(KEY_BEGINS)?);
-    let (key, state) = rest.split_once([' ', '\t'])?;
-    let (name, state) = (name.strip_suffix([' ', '\t'])?.trim(), state.trim());
-    let is_state = state == "active" || BARRED.iter().any(|start| state.starts_with(start));
-    let name = if word(name) == name { name.to_owned() } else { serde_json::from_str(name).ok()? };
-    let cells = vec![name, key_in(key)?.to_owned(), state.to_owned()];
-    is_state.then_some(Record { separator: '\t', width: cells.len(), cells, bytes: line.len() })
 }
 
 /// Checks the name of a new client or operator. The ledger checks names too, but it would refuse
@@ -366,7 +436,8 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
 /// Each client of a list has a line, and a key of its own.
 #[cfg(feature = "fuzzing")]
 pub(crate) fn fuzz(text: &str) {
-    let Ok(list) = parse(text) else { return };
+    let source = Source::new(String::new(), Some(0), Box::new(std::io::Cursor::new(text.to_owned())));
+    let Ok(list) = parse(source, &Form { heading: true, ignore: Vec::new() }) else { return };
     assert_eq!(list.clients.len(), list.lines.len());
     assert!(list.clients.iter().all(|client| list.lines.contains_key(&client.key)));
 }

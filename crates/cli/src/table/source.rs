@@ -3,6 +3,7 @@
 
 use crate::escape::quoted;
 use crate::failure::{Failure, Result};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 use memchr::{memchr, memchr2};
 use quorate_types::limits;
 use std::fs::File;
@@ -12,48 +13,47 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The most bytes of one record. JSON may need six bytes for each byte of the largest value.
-pub(super) const MAX_RECORD_BYTES: usize = 8 * limits::MAX_TRANSACTION_BYTES as usize;
+pub(crate) const MAX_RECORD_BYTES: usize = 8 * limits::MAX_TRANSACTION_BYTES as usize;
 const PIECE_BYTES: usize = 64 * 1024;
 /// Ctrl-C also ends the program that fills a pipe, perhaps in the middle of a line. So the end of a
 /// pipe counts only after this time, in which the command notices the signal.
 const SIGNAL_DELAY: Duration = Duration::from_millis(50);
-/// How many columns or fields the warnings name, and how many characters a message quotes.
-const MAX_NAMED: usize = 64;
+/// How many characters a message quotes.
 const MAX_QUOTED: usize = 200;
 const SAVE_AS_UTF8: &str = "save the file with the encoding UTF-8; a spreadsheet calls that \"CSV UTF-8\"";
 
 /// What is wrong with a record.
 #[derive(Debug)]
-pub(super) struct Fault {
-    pub(super) why: String,
-    pub(super) fix: String,
+pub(crate) struct Fault {
+    pub(crate) why: String,
+    pub(crate) fix: String,
 }
 
 impl Fault {
-    pub(super) fn new(why: impl Into<String>, fix: impl Into<String>) -> Self {
+    pub(crate) fn new(why: impl Into<String>, fix: impl Into<String>) -> Self {
         Self { why: why.into(), fix: fix.into() }
     }
 
     /// The failure of `place`, such as "line 7 of keys.csv".
-    pub(super) fn at(self, place: &str) -> Failure {
+    pub(crate) fn at(self, place: &str) -> Failure {
         Failure::input(format!("{place} cannot be used"), self.why).fix(self.fix)
     }
 }
 
 /// Fails unless `bytes` is text.
-pub(super) fn text(bytes: &[u8]) -> Result<&str, Fault> {
+pub(crate) fn text(bytes: &[u8]) -> Result<&str, Fault> {
     if memchr(0, bytes).is_some() {
         return Err(Fault::new("it has a zero byte, so it is not text", "check that this is the right file"));
     }
     std::str::from_utf8(bytes).map_err(|error| not_utf8(bytes[error.valid_up_to()]))
 }
 
-pub(super) fn not_utf8(byte: u8) -> Fault {
+pub(crate) fn not_utf8(byte: u8) -> Fault {
     Fault::new(format!("it is not UTF-8 (byte 0x{byte:02x}), but perhaps Windows-1252"), SAVE_AS_UTF8)
 }
 
 /// Quotes a piece of the input in a message.
-pub(super) fn excerpt(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     match text.char_indices().nth(MAX_QUOTED) {
         Some((end, _)) => format!("{} and so on", quoted(&text.as_bytes()[..end])),
         None => quoted(text.as_bytes()),
@@ -61,7 +61,7 @@ pub(super) fn excerpt(text: &str) -> String {
 }
 
 /// Opens `path`, or standard input for `-`. Also returns its name, and the size of a regular file.
-pub(super) fn open_file(path: &Path) -> Result<(String, File, Option<u64>)> {
+pub(crate) fn open_file(path: &Path) -> Result<(String, File, Option<u64>)> {
     let (name, file) = match path == Path::new("-") {
         true => (Path::new("standard input"), std::io::stdin().as_fd().try_clone_to_owned().map(File::from)),
         false => (path, File::open(path)),
@@ -77,48 +77,48 @@ pub(super) fn open_file(path: &Path) -> Result<(String, File, Option<u64>)> {
 
 /// Where a line ends in [`Source::rest`].
 #[derive(Clone, Copy)]
-pub(super) struct Line {
+pub(crate) struct Line {
     /// The end of its text.
-    pub(super) end: usize,
+    pub(crate) end: usize,
     /// The start of the next line. It equals `end` if the input ends without a line break.
-    pub(super) next: usize,
+    pub(crate) next: usize,
 }
 
 /// The input, in UTF-8 if it was UTF-16, and without a byte-order mark.
-pub(super) struct Source {
-    pub(super) name: String,
-    pub(super) is_stdin: bool,
+pub(crate) struct Source {
+    pub(crate) name: String,
+    pub(crate) is_stdin: bool,
     /// The size of the input, if it is a file.
-    pub(super) size: Option<u64>,
+    pub(crate) size: Option<u64>,
     /// How many bytes of the input have been read.
-    pub(super) bytes_read: u64,
+    pub(crate) bytes_read: u64,
     /// The number of the line in which [`Self::rest`] begins.
-    pub(super) line: u64,
+    pub(crate) line: u64,
     /// Whether a carriage return alone ends a line.
-    pub(super) ends_at_return: bool,
+    pub(crate) ends_at_return: bool,
     /// What the user should know about how the input is read.
-    pub(super) notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
     /// Asks the user whether a guess is right. Returns `None` if nobody answers.
-    pub(super) ask: fn(&str) -> Option<bool>,
-    /// The columns or fields that a note has named.
-    left_out: Vec<String>,
+    pub(crate) ask: fn(&str) -> Option<bool>,
     reader: Box<dyn Read + Send>,
     piece: Vec<u8>,
     buffer: Vec<u8>,
     start: usize,
     has_ended: bool,
-    utf16: Option<Utf16>,
+    /// For UTF-16. Other input keeps its bytes, since the entries of a topic need not be text.
+    decoder: Option<Decoder>,
+    is_damaged: bool,
 }
 
 impl Source {
     /// Opens the file at `path`, or standard input if the path is `-`.
-    pub(super) fn open(path: &Path) -> Result<Self> {
+    pub(crate) fn open(path: &Path) -> Result<Self> {
         let (is_stdin, (name, file, size)) = (path == Path::new("-"), open_file(path)?);
         let ask: fn(&str) -> _ = if is_stdin { |_| None } else { crate::output::ask };
         Ok(Self { is_stdin, ask, ..Self::new(name, size, Box::new(file)) })
     }
 
-    pub(super) fn new(name: String, size: Option<u64>, reader: Box<dyn Read + Send>) -> Self {
+    pub(crate) fn new(name: String, size: Option<u64>, reader: Box<dyn Read + Send>) -> Self {
         Self {
             name,
             is_stdin: false,
@@ -128,42 +128,25 @@ impl Source {
             ends_at_return: true,
             notes: Vec::new(),
             ask: |_| None,
-            left_out: Vec::new(),
             reader,
             piece: vec![0; PIECE_BYTES],
             buffer: Vec::new(),
             start: 0,
             has_ended: false,
-            utf16: None,
+            decoder: None,
+            is_damaged: false,
         }
     }
 
     /// Adds a warning to the notes, unless they have it.
-    pub(super) fn warn(&mut self, text: &str) {
+    pub(crate) fn warn(&mut self, text: &str) {
         if !self.notes.iter().any(|note| note.ends_with(text)) {
             self.notes.push(format!("warning: {text}"));
         }
     }
 
-    /// Warns once of each of `names`, which are `what` the import does not write.
-    pub(super) fn leave_out<'a>(&mut self, what: &str, names: impl Iterator<Item = &'a str>) {
-        let told = self.left_out.len();
-        for name in names.map(excerpt) {
-            if self.left_out.len() <= MAX_NAMED && !self.left_out.contains(&name) {
-                self.left_out.push(if self.left_out.len() < MAX_NAMED {
-                    name
-                } else {
-                    "and others".to_owned()
-                });
-            }
-        }
-        if self.left_out.len() > told {
-            self.warn(&format!("these {what} are not imported: {}", self.left_out[told..].join(", ")));
-        }
-    }
-
-    /// Learns the encoding from the first bytes. Call this before any other method.
-    pub(super) fn begin(&mut self) -> Result {
+    /// Follows a byte-order mark, and refuses what cannot be text. Call this before any other method.
+    pub(crate) fn begin(&mut self) -> Result {
         self.find_encoding().map_err(|fault| fault.at(&self.name))
     }
 
@@ -173,7 +156,7 @@ impl Source {
             && (self.size.is_some() || !self.buffer.contains(&b'\n'))
             && self.fill()?
         {}
-        let unit = match self.buffer[..] {
+        match self.buffer[..] {
             [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => {
                 let why = "it is a workbook, such as .xlsx, .xls or .ods, or an archive";
                 return Err(Fault::new(why, "save the sheet as \"CSV UTF-8\", or unpack the archive"));
@@ -184,35 +167,46 @@ impl Source {
             [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
                 return Err(Fault::new("it is UTF-32", SAVE_AS_UTF8));
             }
-            [0xff, 0xfe, ..] | [1..=127, 0, 1..=255, 0, ..] => Some(u16::from_le_bytes as fn(_) -> _),
-            [0xfe, 0xff, ..] | [0, 1..=127, 0, 1..=255, ..] => Some(u16::from_be_bytes as fn(_) -> _),
-            _ => None,
-        };
-        if let Some(unit) = unit {
-            let first = std::mem::take(&mut self.buffer);
-            let utf16 = self.utf16.insert(Utf16 { unit, left: Vec::new(), is_damaged: false });
-            utf16.decode(&first, &mut self.buffer);
+            [1..=127, 0, 1..=255, 0, ..] | [0, 1..=127, 0, 1..=255, ..] => {
+                return Err(Fault::new(
+                    "it has zero bytes, like UTF-16 without a byte-order mark",
+                    SAVE_AS_UTF8,
+                ));
+            }
+            _ => {}
         }
-        if self.buffer.starts_with("\u{feff}".as_bytes()) {
-            self.start = 3;
+        if let Some((encoding, mark)) = Encoding::for_bom(&self.buffer) {
+            self.decoder = (encoding != UTF_8).then(|| encoding.new_decoder_without_bom_handling());
+            let first = std::mem::take(&mut self.buffer);
+            self.append(&first[mark..]);
         }
         Ok(())
     }
 
+    /// Adds the next `piece` of the input to the buffer, up to any damage.
+    fn append(&mut self, piece: &[u8]) {
+        let Some(decoder) = &mut self.decoder else { return self.buffer.extend_from_slice(piece) };
+        let room = decoder.max_utf8_buffer_length_without_replacement(piece.len()).unwrap_or_default();
+        let mut text = String::with_capacity(room);
+        let (result, _) = decoder.decode_to_string_without_replacement(piece, &mut text, self.has_ended);
+        self.is_damaged = result != DecoderResult::InputEmpty;
+        self.buffer.extend_from_slice(text.as_bytes());
+    }
+
     /// The bytes that have been read, but not consumed.
-    pub(super) fn rest(&self) -> &[u8] {
+    pub(crate) fn rest(&self) -> &[u8] {
         &self.buffer[self.start..]
     }
 
     /// Drops the first `bytes` of [`Self::rest`], which hold `lines` lines.
-    pub(super) fn consume(&mut self, bytes: usize, lines: u64) {
+    pub(crate) fn consume(&mut self, bytes: usize, lines: u64) {
         self.start += bytes;
         self.line += lines;
     }
 
     /// Waits for more input. Returns false at the end.
-    pub(super) fn fill(&mut self) -> Result<bool, Fault> {
-        if self.utf16.as_ref().is_some_and(|utf16| utf16.is_damaged) {
+    pub(crate) fn fill(&mut self) -> Result<bool, Fault> {
+        if self.is_damaged {
             return Err(Fault::new("it is damaged UTF-16", SAVE_AS_UTF8));
         }
         if self.has_ended {
@@ -240,11 +234,9 @@ impl Source {
         if self.has_ended && self.size.is_none() {
             std::thread::sleep(SIGNAL_DELAY);
         }
-        match &mut self.utf16 {
-            Some(utf16) if count == 0 => utf16.is_damaged = !utf16.left.is_empty(),
-            Some(utf16) => utf16.decode(&self.piece[..count], &mut self.buffer),
-            None => self.buffer.extend_from_slice(&self.piece[..count]),
-        }
+        let piece = std::mem::take(&mut self.piece);
+        self.append(&piece[..count]);
+        self.piece = piece;
         Ok(true)
     }
 
@@ -253,12 +245,12 @@ impl Source {
     }
 
     /// Whether the line at `offset` has arrived in full.
-    pub(super) fn has_line_at(&self, offset: usize) -> bool {
+    pub(crate) fn has_line_at(&self, offset: usize) -> bool {
         self.size.is_some() || self.break_in(&self.rest()[offset..]).is_some()
     }
 
     /// Finds the end of the line that begins at `offset`. Returns `None` at the end of the input.
-    pub(super) fn line_at(&mut self, offset: usize) -> Result<Option<Line>, Fault> {
+    pub(crate) fn line_at(&mut self, offset: usize) -> Result<Option<Line>, Fault> {
         let mut searched = offset;
         loop {
             let rest = self.rest();
@@ -281,7 +273,7 @@ impl Source {
     }
 
     /// Drops all lines before `line`, however long they are and whatever they hold.
-    pub(super) fn skip_to(&mut self, line: u64) -> Result {
+    pub(crate) fn skip_to(&mut self, line: u64) -> Result {
         let mut is_within_line = false;
         while self.line < line {
             if self.break_in(self.rest()).is_none() {
@@ -302,36 +294,13 @@ impl Source {
     }
 
     /// The failure of an input that ends at `last`, although the user wants to begin at `from`.
-    pub(super) fn too_short(&self, from: u64, last: u64, unit: &str) -> Failure {
+    pub(crate) fn too_short(&self, from: u64, last: u64, unit: &str) -> Failure {
         Failure::input(format!("{} has no {unit} {from}", self.name), format!("it ends after {unit} {last}"))
             .fix("give the same input as before, from its beginning")
     }
 
     /// The failure of the line that is being read.
-    pub(super) fn bad(&self, fault: Fault) -> Failure {
+    pub(crate) fn bad(&self, fault: Fault) -> Failure {
         fault.at(&format!("line {} of {}", self.line, self.name))
-    }
-}
-
-/// Converts UTF-16 that arrives in pieces.
-struct Utf16 {
-    unit: fn([u8; 2]) -> u16,
-    /// The first bytes of a character whose last ones are in the next piece.
-    left: Vec<u8>,
-    is_damaged: bool,
-}
-
-impl Utf16 {
-    /// Appends the characters of `piece` to `out`, up to any damage.
-    fn decode(&mut self, piece: &[u8], out: &mut Vec<u8>) {
-        self.left.extend_from_slice(piece);
-        let mut units: Vec<u16> = self.left.as_chunks().0.iter().map(|pair| (self.unit)(*pair)).collect();
-        units.pop_if(|last| (0xd800..0xdc00).contains(last));
-        self.left.drain(..2 * units.len());
-        let text = String::from_utf16(&units).unwrap_or_else(|_| {
-            self.is_damaged = true;
-            char::decode_utf16(units).map_while(Result::ok).collect()
-        });
-        out.extend_from_slice(text.as_bytes());
     }
 }

@@ -1,26 +1,25 @@
 //! Reads rows of CSV (RFC 4180). Refuses a quote that is not closed, or is followed by more text: a
 //! lenient reader would take the following rows for a part of the value.
 
-use super::source::{Fault, MAX_RECORD_BYTES, Source, text};
-use crate::output::{may_be_escaped, may_be_guarded};
-use memchr::{memchr, memchr2};
+use super::source::{Fault, MAX_RECORD_BYTES, Source, excerpt, text};
+use memchr::memchr;
 
 /// As many as a spreadsheet has. The limit keeps a line of separators from filling the memory.
 const MAX_COLUMNS: usize = 16_384;
 const QUOTE_RULE: &str = "put a cell with quotes between quotes, and write each of its own quotes twice";
 
 /// A row. It has several lines if a quoted cell has line breaks.
-pub(super) struct Row {
-    pub(super) separator: u8,
-    pub(super) cells: Vec<Vec<u8>>,
+pub(crate) struct Row {
+    pub(crate) separator: u8,
+    pub(crate) cells: Vec<Vec<u8>>,
     /// Where the next row begins.
-    pub(super) next: usize,
-    pub(super) lines: u64,
+    pub(crate) next: usize,
+    pub(crate) lines: u64,
 }
 
 impl Row {
     /// Reads the row at `offset` of the source's rest. Returns `None` at the end of the input.
-    pub(super) fn at(source: &mut Source, offset: usize, separator: u8) -> Result<Option<Self>, Fault> {
+    pub(crate) fn at(source: &mut Source, offset: usize, separator: u8) -> Result<Option<Self>, Fault> {
         let Some(mut line) = source.line_at(offset)? else { return Ok(None) };
         let (mut cells, mut at, mut lines) = (Vec::new(), offset, 1);
         loop {
@@ -72,56 +71,58 @@ impl Row {
     }
 
     /// Consumes blank rows, and reads the row after them.
-    pub(super) fn next_filled(source: &mut Source, separator: u8) -> Result<Option<Self>, Fault> {
+    pub(crate) fn next_filled(source: &mut Source, separator: u8) -> Result<Option<Self>, Fault> {
         loop {
             match Self::at(source, 0, separator)? {
                 Some(row) if row.width() == 0 => source.consume(row.next, row.lines),
-                other => return Ok(other.inspect(|row| row.warn_of_marks(source))),
-            }
-        }
-    }
-
-    /// Warns if `-o csv` may have changed a cell. Only the user knows, so the cell stays as it is.
-    pub(super) fn warn_of_marks(&self, source: &mut Source) {
-        let marked = self.cells.iter().filter(|cell| memchr2(b'\'', b'\\', cell).is_some());
-        for cell in marked.map(|cell| String::from_utf8_lossy(cell)) {
-            if may_be_guarded(&cell) {
-                source.warn(
-                    "a cell keeps an apostrophe that -o csv may have put before =, +, - or @; to copy data exactly, use JSON",
-                );
-            }
-            if may_be_escaped(&cell) {
-                source.warn(
-                    "a cell keeps an escape that -o csv may have put for a control character; to copy data exactly, use JSON",
-                );
+                other => return Ok(other),
             }
         }
     }
 
     /// The cell in `column`, which is empty if the row ends before it.
-    pub(super) fn text(&self, column: usize) -> &str {
+    pub(crate) fn text(&self, column: usize) -> &str {
         self.cells.get(column).and_then(|cell| std::str::from_utf8(cell).ok()).unwrap_or_default()
     }
 
     /// Whether other formats would take the row for a comment. CSV has none.
-    pub(super) fn is_comment(&self) -> bool {
+    pub(crate) fn is_comment(&self) -> bool {
         self.cells[0].starts_with(b"# ") || self.cells[0].starts_with(b"// ")
     }
 
     /// The number of cells up to the last one that is not empty.
-    pub(super) fn width(&self) -> usize {
+    pub(crate) fn width(&self) -> usize {
         self.cells.iter().rposition(|cell| !is_blank(cell)).map_or(0, |last| last + 1)
     }
 
-    /// The cells as headings are compared: in lower case, and without the spaces around them.
-    pub(super) fn names(&self) -> Vec<String> {
-        let name =
-            |cell: &Vec<u8>| String::from_utf8_lossy(cell).replace('\u{feff}', "").trim().to_lowercase();
-        self.cells.iter().map(name).collect()
+    /// The columns whose cells are not empty.
+    pub(crate) fn filled(&self) -> impl Iterator<Item = usize> {
+        (0..self.cells.len()).filter(|column| !is_blank(&self.cells[*column]))
+    }
+
+    /// The cells as headings: without the spaces around them.
+    pub(crate) fn names(&self) -> Vec<String> {
+        (0..self.cells.len()).map(|column| self.name(column).to_owned()).collect()
+    }
+
+    /// One of [`Self::names`]. Files that were joined have byte-order marks in the middle.
+    pub(crate) fn name(&self, column: usize) -> &str {
+        self.text(column).trim_matches(|letter: char| letter.is_whitespace() || letter == '\u{feff}')
+    }
+
+    /// Whether one of the cells is the heading `name`, in any case.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        let name = name.to_lowercase();
+        (0..self.cells.len()).any(|column| self.name(column).to_lowercase() == name)
+    }
+
+    /// The cells, for a message.
+    pub(crate) fn told(&self) -> String {
+        excerpt(&self.names()[..self.width()].join(", "))
     }
 }
 
 /// Whether `bytes` shows nothing. Some programs end a text file with Ctrl-Z.
-pub(super) fn is_blank(bytes: &[u8]) -> bool {
+fn is_blank(bytes: &[u8]) -> bool {
     matches!(bytes.trim_ascii_start(), [] | [0x1a])
 }
