@@ -420,7 +420,7 @@ impl Client {
                     continue;
                 }
                 Err(error) if is_waiting && error.is_temporary() => {
-                    tracing::warn!(%error, "the client keeps waiting for the lock");
+                    tracing::info!(%error, "the client keeps waiting for the lock");
                     tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
                 }

@@ -97,6 +97,16 @@ test("the words of a permission are those that the command line takes", async ()
   assert.deepEqual(texts(await acme.role("cli")), words);
 });
 
+test("a key without any budget is not told to wait", async () => {
+  const key = await addHolder(propose, "idle", [under(1, "idle/")], change.budget("default", 0n));
+  const ledger = await net.connect({ key });
+  const { height } = await propose(change.budget("acme", 1_000_000n));
+  await until(async () => (await acme.status()).every(({ status }) => status.executed >= height));
+  const { code, message, outcome } = await ledger.put("idle/a", "").catch((error) => error);
+  assert.deepEqual([code, outcome.isOverBudget], ["Q0415", false]);
+  assert.match(message, /its budget is zero \(Q0415\); ask an operator/);
+});
+
 test("a proposal with the new kinds of change is listed", async () => {
   await propose(change.addOperator("second", await generateKey()), change.setApprovals(2));
   const { height } = await propose(change.allow("acme", under(1, "more/")));

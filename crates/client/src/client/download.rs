@@ -127,7 +127,7 @@ async fn leaves_below<C: Default + Extend<(Vec<u8>, Vec<u8>)> + Send + 'static>(
                 Err(error @ ClientError::BadAnswer { .. }) => why = lie.insert(error).to_string().into(),
                 Err(error) => return Err(error),
             }
-            tracing::warn!(%why, "the download of the state begins again");
+            tracing::info!(%why, "the download of the state begins again");
         }
     }
     Err(lie.unwrap_or(ClientError::Unreachable(why)))

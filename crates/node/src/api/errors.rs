@@ -99,6 +99,9 @@ pub(crate) fn entry_pruned(index: u64, held: Option<u64>, first: Seq) -> Status 
 }
 
 pub(crate) fn may_not_read(cause: Cause, why: &str) -> Status {
+    if cause.reason == Reason::MissingRight {
+        return refuse(cause, why);
+    }
     refuse(cause, format!("{}: {why}", ErrorCode::MayNotRead.text().what))
 }
 

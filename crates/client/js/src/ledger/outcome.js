@@ -75,6 +75,7 @@ import { INSPECT, toJson, withJson } from "../json-form.js";
  * @typedef {Omit<Unknown, "signed"> & { signed: null, isReadDenied: boolean }} NotFound
  */
 
+export const NO_BUDGET = "the sender may not write, because its budget is zero";
 /** @type {Record<string, string>} */
 const FAILURES = {
   "cas-mismatch": "the key # has another value than expected",
@@ -181,6 +182,11 @@ export function overBudget(signed, gateways) {
   return Object.assign(refused(signed, "Q0502", gateways), { why: `${BUDGET_EXHAUSTED} (Q0502)`, isOverBudget: true });
 }
 
+/** @param {SignedTransaction} signed @param {string[]} gateways @returns {Refused} */
+export function noBudget(signed, gateways) {
+  return Object.assign(refused(signed, "Q0415", gateways), { why: `${NO_BUDGET} (Q0415)` });
+}
+
 /** @param {SignedTransaction} signed @param {string} why @returns {Unknown} */
 export function unknown(signed, why) {
   return printable({ kind: "unknown", txid: signed.id, code: "Q0504", why, signed, unproven: ["why"] });
@@ -220,6 +226,7 @@ export class NotCommittedError extends QuorateError {
 function remedy(outcome) {
   const { kind, txid, code } = outcome;
   if ("missingRight" in outcome && outcome.missingRight) return "ask an operator for the right: see `rightsOf`";
+  if (outcome.why.startsWith(NO_BUDGET)) return "ask an operator for a budget: quorate role budget ROLE SIZE";
   if ("isOverBudget" in outcome && outcome.isOverBudget) {
     return "wait until the use has drained, or ask an operator for a larger budget: see `rightsOf`";
   }

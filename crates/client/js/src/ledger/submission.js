@@ -5,7 +5,7 @@ import { BUDGET_EXHAUSTED, Result, isOfGateways } from "../format/results.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, sleep } from "../wire/waiting.js";
 import { mayCome, summary } from "./failures.js";
-import { overBudget, refused, rejected, unknown } from "./outcome.js";
+import { NO_BUDGET, noBudget, overBudget, refused, rejected, unknown } from "./outcome.js";
 import { hasFlaw, provenOutcome, provenSuperseded } from "./receipts.js";
 
 /** @import { SignedTransaction } from "../format/transaction.js" */
@@ -126,9 +126,11 @@ export class Submission {
   async #onRefused(gateway, { code, retryAfterMs, overBudget: isOverBudget, result }, signal) {
     if (!isCode(code)) throw new ProofError("its refusal has no error code");
     if (code === BUSY && isOverBudget) {
-      // That can last for hours, so it counts like a refusal, and is not waited out (A16).
-      this.#refusals.set(gateway, BUDGET_EXHAUSTED);
-      throw gateway.error("ABORTED", `it says that ${BUDGET_EXHAUSTED}`);
+      // That can last for hours, so it counts like a refusal, and is not waited out (A16). If no wait helps, the
+      // gateway names none.
+      const cause = retryAfterMs === 0 ? NO_BUDGET : BUDGET_EXHAUSTED;
+      this.#refusals.set(gateway, cause);
+      throw gateway.error("ABORTED", `it says that ${cause}`);
     }
     if (await hasFlaw(this.#core.trust, this.#signed, code)) return rejected(this.#signed, code);
     const mayBeBehind = code === OUTSIDE_WINDOW && performance.now() < this.#begun + WINDOW_DOUBT_MS;
@@ -177,6 +179,7 @@ export class Submission {
       );
     if (code === undefined) return;
     const addresses = by(code).map((one) => one.address);
+    if (code === NO_BUDGET) return noBudget(this.#signed, addresses);
     if (code === BUDGET_EXHAUSTED) return overBudget(this.#signed, addresses);
     const result = this.#results.get(code);
     if (addresses.length > faults || addresses.length === gateways.length) this.forbidden = result;
