@@ -5,7 +5,9 @@ import select
 import socket
 import socketserver
 import subprocess
+import tempfile
 import threading
+from base64 import b64encode
 from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 
@@ -14,10 +16,11 @@ from quorate_client import Key, Receipt
 from quorate_client import public_key_to_text as qpk
 
 from gateway import Gateways
-from ledger import PATIENCE_S, PROGRAM, running, until
+from ledger import PATIENCE_S, PROGRAM, ROOT, running, until
 from test_sealed import ReaderFiles, go
 
 MARKER = "price 40, a marker of the proxy"
+SAMPLE = ROOT / "tests/ledgers/reader-key/encrypted.pem"
 JSON = {"Content-Type": "application/json"}
 
 
@@ -49,11 +52,22 @@ class Tap(socketserver.ThreadingTCPServer):
 
 
 class Proxy:
-    def __init__(self, address):
-        self.address = address
+    def __init__(self, address, login=None):
+        self.address, self.login = address, login
+
+    def connect(self):
+        if not self.address.startswith("unix:"):
+            return HTTPConnection(self.address, timeout=2 * PATIENCE_S)
+        connection = HTTPConnection("localhost")
+        connection.sock = socket.socket(socket.AF_UNIX)
+        connection.sock.settimeout(2 * PATIENCE_S)
+        connection.sock.connect(self.address.removeprefix("unix:"))
+        return connection
 
     def ask(self, method, path, body=None, headers=JSON):
-        with closing(HTTPConnection(self.address, timeout=2 * PATIENCE_S)) as connection:
+        if self.login:
+            headers = headers | {"Authorization": f"Basic {b64encode(self.login.encode()).decode()}"}
+        with closing(self.connect()) as connection:
             connection.request(method, path, body and json.dumps(body), headers)
             response = connection.getresponse()
             assert not [name for name in response.headers if name.lower().startswith("access-control")]
@@ -69,14 +83,18 @@ class Proxy:
 
 
 @contextmanager
-def serving(ledger, gateway, *options):
+def serving(ledger, gateway, *options, login=None):
+    """Listens on a Unix socket, or with a `login` on TCP."""
     words = [PROGRAM, "-o", "json", "--genesis", ledger.folder / "genesis.toml", "--key", ledger.key("client")]
     words += ["-e", gateway, "--follow-members", "never", "--timeout", f"{PATIENCE_S:.0f}s"]
-    with subprocess.Popen([*words, "proxy", "--http", "127.0.0.1:0", *options], stdout=subprocess.PIPE) as process:
+    with tempfile.TemporaryDirectory() as folder:
+        words += ["proxy", "--http", "127.0.0.1:0" if login else f"unix:{folder}/proxy", *options]
+        process = subprocess.Popen(words, stdout=subprocess.PIPE)
         try:
-            yield Proxy(json.loads(process.stdout.readline())["http"])
+            yield Proxy(json.loads(process.stdout.readline())["http"], login)
         finally:
             process.kill()
+            process.communicate()
 
 
 @pytest.fixture(scope="module")
@@ -118,17 +136,30 @@ def proxy(ledger, tap, ann):
         yield proxy
 
 
+@pytest.fixture(scope="module")
+def on_tcp(ledger, ann):
+    """Its reader key is the stored sample of an encrypted one."""
+    login = "ann:" + ledger.run("password", "set", "ann", "--users", "logins.toml").split()[-1]
+    for name, text in [("words", "a long passphrase"), ("encrypted.pem", SAMPLE.read_text())]:
+        (ledger.folder / name).touch(0o600)
+        (ledger.folder / name).write_text(text)
+    files = {"--users": "logins.toml", "--open": "encrypted.pem", "--passphrase-file": "words"}
+    options = [f"{option}={ledger.folder / file}" for option, file in files.items()]
+    with serving(ledger, ledger.nodes[0], *options, login=login) as proxy:
+        yield proxy
+
+
 @pytest.mark.parametrize("kind", ["key", "topic"])
-def test_go_seals_python_opens_and_the_proxy_verifies_the_disclosure(proxy, other, me, ann, eve, name, kind):
-    readers = [me, eve.public.to_pem()]
-    outcome = go("write", proxy=proxy.address, kind=kind, name=name.encode(), value=MARKER.encode(), named=readers)
+def test_go_seals_python_opens_and_the_proxy_verifies_the_disclosure(proxy, on_tcp, other, me, ann, eve, name, kind):
+    readers, door = [me, eve.public.to_pem()], f"{on_tcp.login}@{on_tcp.address}"
+    outcome = go("write", proxy=door, kind=kind, name=name.encode(), value=MARKER.encode(), named=readers)
     entry = proxy.post("list", {"prefix" if kind == "key" else "topic": name})["entries"][0]
     stored = entry["value_hex" if kind == "key" else "entry_hex"]
     for reader in (ann, eve):
         opened = other.unseal(bytes.fromhex(stored), [reader.key], **{kind: name})
         assert (opened.value.decode(), qpk(opened.author)) == (MARKER, me)
     answer = proxy.post("open", {kind: name, "stored_hex": stored})
-    assert answer.pop("author_may_send", True)
+    assert answer.pop("author_may_send")
     assert answer == {"value": MARKER, "author": me, "commitment": opened.commitment.hex()}
 
     disclosure = other.disclose(Receipt.from_json(outcome["receipt"]), [eve.key])
@@ -159,6 +190,8 @@ def test_the_proxy_opens_only_with_its_reader_keys_and_in_the_right_place(proxy,
     made = go("seal", ledger=old, kind="key", name=b"deal", value=b"old", readers=[ann.public.key])
     request = {"key": "deal", "stored_hex": made["stored"]}
     proxy.post("open", request, 422)
+    assert "unable to send" in proxy.post("open", request | {"sealed_on": [old.hex()]}, 422)["detail"]
+    ledger.run("client", "add", "go", made["author"])
     assert proxy.post("open", request | {"sealed_on": [old.hex()]})["author"] == made["author"]
     receipt = Receipt.from_json(proxy.write({"op": "put", "key": "deal", "value_hex": made["stored"]})["receipt"])
     request = {"proof": other.disclose(receipt, [ann.key], sealed_on=[old]).to_json()}
@@ -169,14 +202,19 @@ def test_the_proxy_opens_only_with_its_reader_keys_and_in_the_right_place(proxy,
         assert "--open FILE" in without.post("open", {"key": "deal", "stored_hex": stored}, 403)["fix"]
 
 
-def test_open_proves_whether_the_author_may_send(proxy, ledger, ann):
-    ledger.run("client", "add", "leaver", ledger.new_key("leaver"))
-    with ledger.client("leaver") as leaver:
-        request = {"key": "deal", "stored_hex": leaver.seal(b"40", key="deal", readers=[ann.public]).hex()}
-    until(lambda: proxy.post("open", request).get("author_may_send") is True)
-    ledger.run("client", "remove", "leaver")
-    assert not proxy.post("open", request).get("author_may_send")
-    until(lambda: proxy.post("open", request).get("author_may_send") is False)
+def test_a_cas_publishes_a_sealed_value_only_if_asked(proxy, me, name):
+    stored = proxy.post("seal", {"key": name, "value": "40", "readers": [me]})["stored_hex"]
+    proxy.write({"op": "put", "key": name, "value_hex": stored})
+    cas = {"op": "cas", "key": name, "expect_hex": stored, "value": "38"}
+    assert "plain" in proxy.post("sign", {"operations": [cas]}, 400)["fix"]
+    proxy.post("sign", {"operations": [{"op": "put", "key": name, "value": "38", "plain": True}]}, 400)
+    proxy.write(cas | {"plain": True})
+
+
+def test_seal_refuses_what_no_transaction_can_hold(proxy, me):
+    request = {"key": "a", "value": "x" * 300_000, "readers": [me]}
+    assert "detached" in proxy.post("seal", request, 413)["fix"]
+    proxy.post("seal", request | {"value": "x" * 250_000})
 
 
 def test_the_largest_detached_value_opens_again(proxy, me):
@@ -227,8 +265,8 @@ def test_no_way_of_writing_sends_a_text_that_was_meant_to_be_secret(proxy, tap, 
 
 
 @pytest.mark.parametrize("route", ["seal", "open"])
-def test_a_web_page_can_neither_seal_nor_open(proxy, me, route):
-    body = {"key": "a", "value": MARKER, "readers": [me]}
+def test_a_web_page_can_neither_seal_nor_open(on_tcp, route):
+    proxy, body = on_tcp, {"key": "a", "value": MARKER, "readers": [SAMPLE.with_suffix(".pem.pub").read_text()]}
     if route == "open":
         body = {"key": "a", **proxy.post("seal", body)}
     proxy.post(route, body)
@@ -255,7 +293,8 @@ def test_open_needs_http_a_reader_key_and_a_guarded_port(ledger, ann):
     tls = "--tls-cert tls.pem --tls-key tls-key.pem"
     for options, file, text in [
         ("--etcd 127.0.0.1:0", ann.file, "--http"),
-        ("--http 127.0.0.1:0", ledger.key("client"), "no secret reader key"),
+        ("--http unix:proxy.sock", ledger.key("client"), "no secret reader key"),
+        ("--http 127.0.0.1:0", ann.file, "--open needs"),
         ("--http 127.0.0.1:0 --shared", ann.file, "--open needs"),
         ("--http 0.0.0.0:0 --shared --users users.toml", ann.file, "--open needs"),
         (f"--http 0.0.0.0:0 --shared {tls}", ann.file, "--open needs"),

@@ -16,6 +16,8 @@
 #
 #   QUORATE=target/release/quorate tests/ledgers/make.sh format-3
 #
+# The key in reader-key is from `quorate reader new --passphrase-file`, with "a long passphrase".
+#
 # The archive in format-4 is from the commit "Salt the frames of the log", and is made in the same way.
 #
 # The archive in format-5 is from the commit "Give long frames a quick checksum", and is made in the same way.
