@@ -39,16 +39,11 @@ fn the_examples_of_the_http_guide_run() {
         std::fs::write(net.dir().join(name), module).unwrap();
     }
     let blocks = pages::blocks(page);
-    assert_eq!(blocks.len(), 24);
+    assert_eq!(blocks.len(), 22);
     let setup = blocks[0].replace("127.0.0.1:7238", &net.api(0));
     assert_ne!(setup, blocks[0]);
     for block in &blocks[1..] {
-        if shown::output_of(page, block).contains("HTTP 202") {
-            // On a busy machine, the transaction can have its outcome before the gateway answers.
-            until("the gateway answers 202", || try_block(&net, page, &setup, block).is_ok());
-        } else {
-            try_block(&net, page, &setup, block).unwrap_or_else(|why| panic!("{why}"));
-        }
+        try_block(&net, page, &setup, block).unwrap_or_else(|why| panic!("{why}"));
     }
 }
 

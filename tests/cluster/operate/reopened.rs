@@ -149,7 +149,8 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     let checks: [&[&str]; 3] =
         [&["verify", "new/node3"], &["node", "check", "--dir", "new/node3"], &["backup", "verify", "short"]];
     for check in checks {
-        assert!(new(check).to_string().contains("topic entries from before the reopening"), "{check:?}");
+        let said = if check[0] == "node" { net.json(check) } else { new(check) };
+        assert!(said.to_string().contains("topic entries from before the reopening"), "{check:?}");
     }
     std::fs::write(file("new/node0/data").with_extension("lost"), "").unwrap();
     assert!(!status(&net.api(0))["alarms"].to_string().contains("topic entries"));

@@ -59,12 +59,13 @@ fn every_door_gives_short_proofs_that_verify_with_a_whole_one() {
         ];
         for proof in proofs {
             assert_eq!(has_handovers(&proof), from == 0, "{proof}");
-            caller.call("verify", &json!({ "proof": proof }));
+            caller.call("verify", &json!({ "proof": proof, "expect": "any" }));
             write("proof.json", &proof);
-            assert_eq!(net.json(&words("receipt verify proof.json --handovers whole.json"))["valid"], true);
+            let verified = net.json(&words("receipt verify proof.json --handovers whole.json --expect any"));
+            assert_eq!(verified["valid"], true);
         }
     }
-    let unknown = ask(&node, &format!("GET /v1/tx/{}?from_epoch=1", "7".repeat(64)), "");
+    let unknown = ask(&node, &format!("GET /v1/tx/{}?wait_ms=0&from_epoch=1", "7".repeat(64)), "");
     has(&unknown.head, &["7?from_epoch=1"]);
 
     write("short.json", &text(&ask(&node, &format!("{outcome}&from_epoch=1"), "").json()["receipt"]));
