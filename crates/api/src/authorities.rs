@@ -16,6 +16,7 @@ use x509_parser::prelude::FromDer;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
 const LIST: &str = "X509 CRL";
+const CONVERT: &str = "to convert a revocation list to PEM: openssl crl -inform DER -in FILE";
 /// How the labels end of the PEM blocks that say nothing about whom to trust.
 const HARMLESS: [&str; 3] = [" KEY", " PARAMETERS", "CERTIFICATE REQUEST"];
 
@@ -63,8 +64,12 @@ impl Authorities {
     /// If it has no certificate, or anything about trust that cannot be honoured. The message gives the reason but
     /// not the file name.
     pub fn parse(file: &[u8]) -> Result<Self, String> {
-        let certificates = certificates(file)?;
-        let lists = if is_der(file) { Vec::new() } else { lists_in(&pem(file)?)? };
+        let text = if is_der(file) {
+            String::new()
+        } else {
+            pem(file).map_err(|why| format!("{why}; {CONVERT}"))?
+        };
+        let (certificates, lists) = (certificates(file)?, lists_in(&text)?);
         let issuers = if lists.is_empty() { Vec::new() } else { parsed(&certificates) };
         let revoked = lists.iter().map(|list| revoked_by(list, &issuers)).collect::<Result<_, _>>()?;
         Ok(Self { certificates, lists, revoked }.with_revoked_issuers())
@@ -124,12 +129,9 @@ fn parsed<'a>(certificates: &'a [CertificateDer<'_>]) -> Vec<X509Certificate<'a>
 
 /// The lists in `text`. Fails if the PEM parser would pass over anything that may limit the trust.
 fn lists_in(text: &str) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
-    // Every value in DER has such bytes, and so has text in UTF-16. A C string ends with one.
-    if text.trim_end_matches(['\0', '\n']).contains(|character: char| character < '\t') {
-        return Err(
-            "a part of it is binary; convert a revocation list to PEM: openssl crl -inform DER -in FILE"
-                .to_owned(),
-        );
+    // Every list in DER has such bytes.
+    if text.contains(|character: char| character < '\t') {
+        return Err(format!("a part of it is binary; {CONVERT}"));
     }
     let mut markers = 0;
     for line in text.lines().filter(|line| !line.starts_with('#')) {

@@ -306,7 +306,7 @@ impl Context {
                 Failure::from(error).why(needed).fix("name another file, or create one: quorate tls new")
             }
         };
-        let trusted = "the file must contain certificates, in PEM or DER";
+        let trusted = "the file must contain certificates, in PEM or DER, and may contain their revocation lists, in PEM";
         let identity = "the file must contain a certificate and its private key, both in PEM";
         if let Some(path) = self.global.tls_trust.as_ref().or(node.trust.as_ref()) {
             builder = builder.tls_trust_file(path).map_err(|error| refused(path, error, trusted))?;

@@ -58,7 +58,7 @@ pub enum TlsError {
     Needed(SocketAddr),
     #[error("set both api.tls-cert and api.tls-key, or neither; api.tls-clients needs both")]
     Half,
-    #[error("{0} has no usable certificate or key in PEM: {1}")]
+    #[error("{0} cannot be used for TLS: {1}")]
     File(PathBuf, String),
     #[error("the TLS library refuses the certificate or the key: {0}")]
     Refused(String),

@@ -112,7 +112,7 @@ fn what_cannot_be_honoured_refuses_the_file() {
         (format!("> {good}").into(), "damaged"),
         (revoking(&other, 2).into(), "no issuer in the file"),
         (revoking(&namesake, 2).into(), "not signed by"),
-        (list(&root, 2).der().to_vec(), ""),
+        (list(&root, 2).der().to_vec(), "-inform DER"),
         (block("TRUSTED CERTIFICATE"), "TRUSTED CERTIFICATE"),
         (block("PKCS7"), "PKCS7"),
     ] {

@@ -117,6 +117,10 @@ impl AsyncRead for Closing {
             Ahead::Byte(byte) if into.remaining() > 0 => {
                 into.put_slice(&[byte]);
                 self.ahead = Ahead::Nothing;
+                // Without what follows it, a body would arrive byte by byte. The next read meets any failure again.
+                if into.remaining() > 0 {
+                    let _ = Pin::new(&mut self.io).poll_read(context, into);
+                }
             }
             Ahead::Byte(_) | Ahead::End(_) => {}
         }
@@ -215,6 +219,17 @@ mod tests {
         let mut answer = String::new();
         client.read_to_string(&mut answer).await.unwrap();
         assert!(answer.contains(" 404 "), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn a_byte_that_was_read_ahead_comes_with_those_after_it() {
+        let ((mut client, server), grace) = (duplex(64), Grace::default());
+        grace.begin_call();
+        let (mut closing, mut read) = (Closing::new(Box::new(server), grace), [0; 8]);
+        client.write_all(b"abc").await.unwrap();
+        closing.flush().await.unwrap();
+        let count = closing.read(&mut read).await.unwrap();
+        assert_eq!(&read[..count], b"abc");
     }
 
     #[tokio::test(start_paused = true)]
