@@ -87,7 +87,7 @@ pub(crate) enum Kv {
         #[arg(long)]
         expect_absent: bool,
         /// Replace a sealed value by one that every member can read
-        #[arg(long, conflicts_with = "readers")]
+        #[arg(long, conflicts_with_all = ["readers", "detached"])]
         plain: bool,
         #[command(flatten)]
         seal: Seal,

@@ -85,7 +85,9 @@ fn doubt(cell: &str, why: &str, fix: &str) -> Fault {
 }
 
 fn is_padded(cell: &str) -> bool {
-    cell.trim_matches(|letter: char| letter.is_whitespace() || letter == '\u{feff}').len() < cell.len()
+    let is_space =
+        |letter: char| letter == '\u{feff}' || (letter.is_whitespace() && !matches!(letter, '\r' | '\n'));
+    cell.starts_with(is_space) || cell.ends_with(is_space)
 }
 
 /// Whether `cell` is a long number as a spreadsheet shows it, such as `4.00638E+12`.

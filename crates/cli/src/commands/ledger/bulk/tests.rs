@@ -305,7 +305,7 @@ fn a_bad_record_is_refused_with_its_place_and_cause() {
         (b"id,a\n1,2\n\xef\xbb\xbfid,a\n", "line 3 ", "repeats the heading"),
         (b"id,a\n1,K\xf6ln\n", "line 2 ", "Windows-1252"),
         (b"no;a\n1;2\n", "line 1 ", "no heading \"id\", only \"no, a\""),
-        (b"ID\nid,a\n1,2\n", "line 1 ", "only one column"),
+        (b"ID\n1\n", "line 1 ", "only one column"),
         (b"{\"id\":1}\n{\"id\":\"1\"}", "entry 2 of f (near line 2)", "also that of entry 1"),
         (br#"{"id":1,"a":1,"a":2}"#, "entry 1 ", "\"a\" twice"),
         (br#"{"id":null}"#, "entry 1 ", "neither text nor a number"),

@@ -244,7 +244,7 @@ impl Reader<'_> {
 
         let (mut clients, mut others) = (Vec::new(), BTreeSet::new());
         for (line, row) in rows {
-            if let Some(why) = skipped(row, key, headed_name, heading) {
+            if let Some(why) = skipped(row, headed_name, heading) {
                 self.list.skipped.push((*line, why));
                 continue;
             }
@@ -354,12 +354,12 @@ impl Reader<'_> {
     }
 }
 
-/// Why `row` adds no client, if it says so. It has its `key` in that column, and perhaps its `name` in that one.
-fn skipped(row: &Row, key: usize, name: Option<usize>, heading: Option<&Row>) -> Option<Skipped> {
+/// Why `row` adds no client, if it says so. `name` is the column of the names, if a heading tells it.
+fn skipped(row: &Row, name: Option<usize>, heading: Option<&Row>) -> Option<Skipped> {
     if heading.is_some_and(|heading| heading.names() == row.names()) {
         return Some(Skipped::Title);
     }
-    let name = name.or_else(|| row.filled().find(|column| *column != key))?;
+    let name = name.or_else(|| row.filled().find(|column| !is_key(cell(row, *column))))?;
     if is_comment(cell(row, name)) {
         return Some(Skipped::CommentedKey);
     }

@@ -10,7 +10,8 @@ fn key(seed: u8) -> (PublicKey, String) {
 fn parsed(text: &str, options: &str) -> Result<List, String> {
     let ignore = options.split_once("--ignore ").into_iter().flat_map(|(_, names)| names.split(','));
     let ignore = ignore.map(|name| Column::parse(name).unwrap()).collect();
-    let source = Source::new("f".to_owned(), Some(0), Box::new(std::io::Cursor::new(with_keys(text))));
+    let text = if mentions_key(text) { text.to_owned() } else { with_keys(text) };
+    let source = Source::new("f".to_owned(), Some(0), Box::new(std::io::Cursor::new(text)));
     parse(source, &Form { heading: options == "--heading", ignore })
         .map_err(|failure| format!("{}\n{}", failure.sentence(), failure.texts().2.join("\n")))
 }
