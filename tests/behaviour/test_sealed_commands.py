@@ -55,7 +55,9 @@ def test_a_value_opens_for_its_readers_and_an_auditor_verifies_it(ledger):
     assert "warning" not in said(ledger, "alice", "kv put deal --for alice --for bob", MARKER)[2]
     assert "is sealed" in said(ledger, "carol", "kv get deal")[2]
     assert "not sealed for any" in refused(ledger, "carol", "kv get deal --open carol.reader")
-    _, value, notes = said(ledger, "bob", "kv get deal --open carol.reader --open bob.reader --consistency ordered --receipt r.json")
+    _, value, notes = said(
+        ledger, "bob", "kv get deal --open carol.reader --open bob.reader --consistency ordered --receipt r.json"
+    )
     assert (value, notes) == (MARKER.encode(), "sealed by alice\n")
     assert "is sealed" in refused(ledger, "bob", "receipt verify r.json --file genesis.toml")
     assert "secret key" in refused(ledger, "bob", "kv get deal --receipt bob.reader")
@@ -308,7 +310,10 @@ def test_a_narrow_reader_opens_and_discloses_a_key_after_pruning_and_after_reope
         until(lambda: other.put("small", "").committed() and not any(file.exists() for file in oldest))
 
     def disclosed(options):
-        assert run(ledger, "bob", f"kv get kept --open bob.reader --consistency ordered --receipt r.json {options}") == b"17"
+        assert (
+            run(ledger, "bob", f"kv get kept --open bob.reader --consistency ordered --receipt r.json {options}")
+            == b"17"
+        )
         disclosure = run(ledger, "bob", f"receipt disclose r.json --open bob.reader {options}")
         (ledger.folder / "kept.json").write_bytes(disclosure)
         return json.loads(run(ledger, "bob", f"-o json receipt verify kept.json {options}"))

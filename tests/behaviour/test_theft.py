@@ -148,7 +148,9 @@ def test_a_restart_with_only_the_new_reader_key_passes_nothing_for_the_old_one(l
         run(ledger, f"kv delete readers/{client}/key", person)
     run(ledger, f"reader publish {person}.new", person)
     run(ledger, f"topic append {person} late --for @{person}.old.pub")
-    watch = f"--key {ledger.key(person)} topic watch {person} --from-block {first} --cursor {person}.cursor --once --raw"
+    watch = (
+        f"--key {ledger.key(person)} topic watch {person} --from-block {first} --cursor {person}.cursor --once --raw"
+    )
     for entry in ["before"] if withdrawn else ["before", "late"]:
         done = ledger.attempt(*f"{watch} --open {person}.new".split())
         assert done.returncode != 0 and run(ledger, f"reader show @{person}.old.pub") in done.stderr

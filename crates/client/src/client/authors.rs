@@ -86,6 +86,13 @@ enum Verdict {
     },
 }
 
+enum Date {
+    /// The proven block of the write, and perhaps its sender.
+    Write(u64, Option<PublicKey>),
+    /// This author is valid whenever the write was.
+    Needless(Arc<Author>),
+}
+
 impl Author {
     fn is_known(&self) -> bool {
         self.rights.name().is_some()
@@ -164,8 +171,8 @@ impl Authors {
     pub async fn check(&mut self, stored: &[u8], name: &Name, written: Written) -> Result<KeyRights, Error> {
         let key = Stored::parse(stored)?.author;
         let (height, sender) = match Box::pin(self.date(key, stored, name, written)).await? {
-            Ok(write) => write,
-            Err(valid) => return Ok(valid.standing.clone()),
+            Date::Write(height, sender) => (height, sender),
+            Date::Needless(valid) => return Ok(valid.standing.clone()),
         };
         let author = Box::pin(self.author(key, height)).await?;
         if sender != Some(key) {
@@ -174,22 +181,21 @@ impl Authors {
         Ok(author.standing.clone())
     }
 
-    /// The proven block and sender of the write. Or the author, if it is valid whenever the write was.
     async fn date(
         &mut self,
         key: PublicKey,
         stored: &[u8],
         name: &Name,
         written: Written,
-    ) -> Result<Result<(u64, Option<PublicKey>), Arc<Author>>, Error> {
+    ) -> Result<Date, Error> {
         if let Written::Block { height, sender } = written {
-            return Ok(Ok((height, sender)));
+            return Ok(Date::Write(height, sender));
         }
         if let Name::Key(own) = name {
             let freshness = Freshness { height: self.since.unwrap_or(0), max_age: None };
             let read = self.client.read_proven(&[StateKey::Kv(own)], freshness).await?;
             if let Some(present) = read.kv(0).filter(|present| present.value == stored) {
-                return Ok(Ok((present.height, None)));
+                return Ok(Date::Write(present.height, None));
             }
         }
         let floor = match self.since {
@@ -202,7 +208,7 @@ impl Authors {
         let is_clear =
             !matches!(written, Written::Entry { height, .. } if !matches!(author.at(height), Verdict::Could));
         if author.rights.may_send() && is_clear {
-            return Ok(Err(author));
+            return Ok(Date::Needless(author));
         }
         // Anybody can make a key, so a stranger's value must not cost a search.
         let found = match (name, index) {
@@ -211,7 +217,8 @@ impl Authors {
             (Name::Topic(topic), None) => self.search(topic, stored).await?,
             _ => self.past_write(name.bytes(), stored).await?,
         };
-        Ok(Ok(found.ok_or(SealError::Undated)?))
+        let (height, sender) = found.ok_or(SealError::Undated)?;
+        Ok(Date::Write(height, sender))
     }
 
     async fn judge(&self, author: &Author, height: u64, is_relayed: bool) -> Result<(), Error> {
