@@ -197,6 +197,7 @@ def test_a_member_rotates_within_its_agent_and_leaves_it_only_on_request(members
         refused = said(ledger, "testnet reopen --yes")
         assert refused.returncode == 1 and "would be secrets in files" in refused.stderr, refused
         assert not list(ledger.folder.glob("node?/data/SEALED"))
+        ledger.run("testnet", "up", "--detach", "--only", "0,1,3")
 
 
 def test_a_genesis_for_slow_signers_has_a_member_whose_vote_key_is_in_an_agent(members, tmp_path):

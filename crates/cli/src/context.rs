@@ -210,7 +210,7 @@ impl Context {
         let is_private = match self.global.genesis.as_deref().and_then(hash) {
             Some(ledger) => {
                 builder = builder.genesis_hash(ledger);
-                // `connect` looks again, once it has the genesis.
+                // A private ledger refuses its genesis without a key, which `not_connected` explains.
                 false
             }
             None => {
@@ -228,12 +228,7 @@ impl Context {
 
     /// Makes a relay, which needs no gateway to be up if the genesis is a file.
     pub(crate) async fn relay(&self) -> Result<Relay> {
-        let mut context = self.clone();
-        // A ledger id does not say whether reads need the key, so one that cannot be read is an error.
-        if self.global.genesis.as_deref().and_then(hash).is_some() {
-            context.global.key_use = KeyUse::Signs;
-        }
-        context.builder()?.relay().await.map_err(|error| self.not_connected(error))
+        self.builder()?.relay().await.map_err(|error| self.not_connected(error))
     }
 
     /// Connects a client. If there is no key, the client can only read. Under a lock, its writes are fenced.
@@ -258,9 +253,6 @@ impl Context {
 
     async fn connect(&self, builder: Builder) -> Result<Client> {
         let client = builder.connect().await.map_err(|error| self.not_connected(error))?;
-        if client.public_key().is_none() && client.trust().genesis().registry == RegistryMode::Private {
-            self.needed_key(true)?;
-        }
         if client.clock_ahead_ms() != 0 {
             let seconds = client.clock_ahead_ms() / 1_000;
             self.output.note(format!(
@@ -275,6 +267,11 @@ impl Context {
     /// user has not made it.
     fn not_connected(&self, error: ClientError) -> Failure {
         let failure = Failure::from(error);
+        if failure.code == ErrorCode::MayNotRead
+            && let Err(of_key) = self.needed_key(true)
+        {
+            return of_key;
+        }
         if let Some(dir) = self.whole_network().filter(|_| failure.is_silence()) {
             return failure.only_fix(match control::is_up(&dir) {
                 true => format!("see which replicas run: quorate testnet status {}", dir.display()),

@@ -137,7 +137,7 @@ fn d10_an_older_backup_shows_a_lost_end_as_far_as_its_files_can() {
     cut(&net);
     let why = net.fail(&words("backup verify backup"), 6)["why"].to_string();
     assert!(why.contains("ends at block 21, but its index names block 22"), "{why}");
-    assert_eq!(ends(&net, "backup", "node0"), [Some(21), None, Some(21), None]);
+    assert_eq!(ends(&net, "backup", "node0"), [None, None, Some(21), None]);
 }
 
 #[test]

@@ -80,7 +80,7 @@ fn check_end(files: &LedgerFiles, trust: &TrustRoot, last: Seq) -> Result {
         .what("the backup is incomplete")
         .why(doubt)
         .fix("complete it from a node: quorate backup create BACKUP --dir DIR")
-        .fix("the blocks that it has are valid, so backup restore and reopen still take it"))
+        .fix("the blocks that it has are valid, so quorate backup restore still takes it"))
 }
 
 /// Audits the ledger in `files`, and shows the progress.
