@@ -95,7 +95,7 @@ impl Predecessor {
         }
         format!(
             "this ledger was reopened at block {}, and blocks up to {} are in the archive: start an old node \
-             with quorate node run --dir OLD, then repeat this command with --genesis {} -e {ARCHIVE_ADDRESS}",
+             with quorate node run --dir OLD, then repeat this command with --genesis {} -e http://{ARCHIVE_ADDRESS}",
             self.opening, self.end, self.ledger
         )
     }

@@ -89,7 +89,7 @@ impl Gap<'_> {
             }
             None if first > 1 => failure.fix(format!(
                 "if reopenings lead from the watch's ledger to that of the gateways, first deliver the blocks \
-                 from {height} on at its archive, with --genesis {old} -e {ARCHIVE_ADDRESS}, and then those of \
+                 from {height} on at its archive, with --genesis {old} -e http://{ARCHIVE_ADDRESS}, and then those of \
                  each ledger in between: see 'After a reopening' in docs/develop/recipes.md"
             )),
             None => failure,

@@ -148,7 +148,7 @@ fn what_why_prints_brings_back_every_acknowledged_write() {
         (&status["predecessor"]["ledger"], &status["predecessor"]["end_height"]),
         (&old_ledger, &report["end_height"])
     );
-    let way = format!("--genesis {} -e 127.0.0.1:7239", old_ledger.as_str().unwrap());
+    let way = format!("--genesis {} -e http://127.0.0.1:7239", old_ledger.as_str().unwrap());
     let newest = json(&net, &format!("{client} block list --limit 1000"));
     assert_eq!(newest["blocks"][0]["height"], report["opening_height"]);
     for line in [

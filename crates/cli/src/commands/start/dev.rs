@@ -257,6 +257,9 @@ async fn session(
     }
     let status = guarded(&options.command, Rest::Stays)
         .env("QUORATE_ENDPOINTS", testnet.endpoints().join(","))
+        // With the certificates for another ledger, those addresses would mean TLS.
+        .env_remove("QUORATE_TLS_TRUST")
+        .env_remove("QUORATE_TLS_IDENTITY")
         .env("QUORATE_GENESIS", dir.join("genesis.toml"))
         .env("QUORATE_KEY", dir.join("keys/client.pem"))
         .envs(proxy.iter().flat_map(|proxy| &proxy.addresses).filter_map(client_variable))
