@@ -250,7 +250,7 @@ fn a_prefix_is_removed_only_with_its_option() {
     let net = place.testnet(&ALONE);
     let rows = String::from_iter((0..2_100).map(|row| format!("air/{row},x\n")));
     write(&net, "keys.csv", format!("key,value\n{rows}air,x\nair0,x\n"));
-    net.json(&words("--timeout 60s kv import keys.csv"));
+    net.json(&words("kv import keys.csv"));
     for line in
         ["kv delete air/", "kv delete air/*", "kv delete --prefix air/*", "kv get air/", "kv get air/*"]
     {
@@ -269,7 +269,7 @@ fn a_prefix_is_removed_only_with_its_option() {
     assert!(String::from_utf8_lossy(&watch.stderr).contains("kv watch --prefix=air/1"), "{watch:?}");
 
     for (options, count) in [("--dry-run", 2_099), ("", 2_099), ("--consistency local", 0)] {
-        let done = net.json(&words(&format!("--timeout 60s kv delete --prefix air/ {options}")));
+        let done = net.json(&words(&format!("kv delete --prefix air/ {options}")));
         check(&place, &done);
         assert_eq!(done["count"], count, "{options}");
     }
