@@ -5,10 +5,8 @@
 //!
 //! A call encodes its write here, and hands it to the writer's task. `queue` decides which writes
 //! leave together, and what each caller is told. `task` sends the transactions, and `settle` makes
-//! sure that one without a known outcome cannot overtake later writes. `account` keeps a loss
-//! from going unnoticed.
+//! sure that one without a known outcome cannot overtake later writes.
 
-mod account;
 mod ledger;
 mod patience;
 mod queue;
@@ -21,14 +19,13 @@ pub use results::{PendingWrite, WriteError, Written};
 use crate::checks::check_operations;
 use crate::client::Client;
 use crate::error::{ClientError, TRANSACTION};
-use account::Account;
 use ledger::Ledger;
 use patience::Patient;
 use queue::{Encoded, Queue, Write};
 use quorate_types::{Operation, Operations, limits};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use task::Command;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -88,7 +85,8 @@ pub struct Writer {
     commands: mpsc::UnboundedSender<Command>,
     /// The queue bytes of all writes that have finished.
     finished: watch::Receiver<u64>,
-    account: Arc<Account>,
+    /// The failure that has stopped this writer.
+    stop: Arc<OnceLock<WriteError>>,
 }
 
 #[derive(Debug)]
@@ -117,14 +115,10 @@ impl Writer {
     ) -> Self {
         let (commands, receiver) = mpsc::unbounded_channel();
         let (finishing, finished) = watch::channel(0);
-        let account = Arc::<Account>::default();
-        tokio::spawn(task::run(
-            ledger,
-            Queue::new(room, most_operations, finishing, account.clone()),
-            receiver,
-        ));
+        let stop = Arc::new(OnceLock::new());
+        tokio::spawn(task::run(ledger, Queue::new(room, most_operations, finishing, stop.clone()), receiver));
         let shared = Shared { most_bytes, room, hasher: RandomState::new(), handed: 0.into() };
-        Self { shared: Arc::new(shared), commands, finished, account }
+        Self { shared: Arc::new(shared), commands, finished, stop }
     }
 
     /// Makes this writer and its clones stop at the first write that does not commit. This is the
@@ -181,8 +175,7 @@ impl Writer {
     pub fn flush(&self) -> impl Future<Output = Result<(), WriteError>> + Send + use<> {
         let (reply, flushed) = oneshot::channel();
         let _ = self.commands.send(Command::Flush(reply));
-        let account = self.account.clone();
-        async move { account.tell(flushed.await.unwrap_or_else(|_| Err(ClientError::Closed.into()))) }
+        async move { flushed.await.unwrap_or_else(|_| Err(ClientError::Closed.into())) }
     }
 
     fn hash(&self, target: Target<'_>) -> u64 {
@@ -196,10 +189,9 @@ impl Writer {
         let bytes = WRITE_OVERHEAD_BYTES + encoded.as_ref().map_or(0, |write| write.bytes().len() as u64);
         let handed = self.shared.handed.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let (reply, result) = oneshot::channel();
-        self.account.take_write();
         let _ = self.commands.send(Command::Write(Write { bytes, reply }, encoded));
         let fits_from = handed.saturating_sub(QUEUE_BYTES);
-        PendingWrite::new(result, self.finished.clone(), fits_from, self.account.clone())
+        PendingWrite::new(result, self.finished.clone(), fits_from, self.stop.clone())
     }
 
     fn encode(&self, target: u64, operations: &Operations) -> Result<Encoded, WriteError> {

@@ -7,7 +7,6 @@
 
 mod flushes;
 
-use super::account::Account;
 use super::ledger::Sent;
 use super::results::{WriteError, Written};
 use super::settle::Doubt;
@@ -17,7 +16,7 @@ use flushes::Flushes;
 use quorate_types::layout::Writer;
 use quorate_types::{FailReason, limits};
 use std::collections::{BTreeMap, HashSet, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{oneshot, watch};
 
 /// The most transactions in flight.
@@ -91,7 +90,8 @@ pub(super) struct Queue {
     flushes: Flushes,
     finished_bytes: u64,
     finished: watch::Sender<u64>,
-    account: Arc<Account>,
+    /// Tells callers who wait for no result that the writer has stopped.
+    stop: Arc<OnceLock<WriteError>>,
 }
 
 impl Queue {
@@ -99,7 +99,7 @@ impl Queue {
         room: usize,
         most_operations: usize,
         finished: watch::Sender<u64>,
-        account: Arc<Account>,
+        stop: Arc<OnceLock<WriteError>>,
     ) -> Self {
         Self {
             room,
@@ -116,7 +116,7 @@ impl Queue {
             flushes: Flushes::default(),
             finished_bytes: 0,
             finished,
-            account,
+            stop,
         }
     }
 
@@ -216,7 +216,6 @@ impl Queue {
     }
 
     fn on_commit(&mut self, entries: Vec<Entry>, proven: ProvenOutcome) {
-        self.account.commit(entries.len());
         self.most_writes = (2 * self.most_writes).min(self.most_operations);
         let (outputs, proven, mut position) = (proven.outputs(), Arc::new(proven), 0);
         for Entry { write, encoded, .. } in entries {
@@ -283,7 +282,7 @@ impl Queue {
         self.flushes.note_failure(number, &error);
         self.finish(write, Err(error.clone()));
         if self.stops_on_failure && self.stopped.as_ref().is_none_or(|(first, _)| number < *first) {
-            self.account.stop(&error);
+            self.stop.get_or_init(|| error.clone());
             let cause = Arc::new(error);
             self.stopped = Some((number, cause.clone()));
             let later = self.take_waiting(self.place_of(number)..self.waiting.len());

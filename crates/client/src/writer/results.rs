@@ -1,12 +1,11 @@
 //! What the caller of a write gets back.
 
-use super::account::Account;
 use crate::error::ClientError;
 use crate::submit::{Denial, NotCommitted, ProvenOutcome};
 use quorate_types::{ErrorCode, OperationOutput, Seq};
 use std::fmt;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use tokio::sync::{oneshot, watch};
 
@@ -19,7 +18,7 @@ pub struct PendingWrite {
     finished: watch::Receiver<u64>,
     /// This write fits into the queue once `finished` has reached this value.
     fits_from: u64,
-    account: Arc<Account>,
+    stop: Arc<OnceLock<WriteError>>,
 }
 
 impl PendingWrite {
@@ -27,9 +26,9 @@ impl PendingWrite {
         result: oneshot::Receiver<Result<Written, WriteError>>,
         finished: watch::Receiver<u64>,
         fits_from: u64,
-        account: Arc<Account>,
+        stop: Arc<OnceLock<WriteError>>,
     ) -> Self {
-        Self { result, finished, fits_from, account }
+        Self { result, finished, fits_from, stop }
     }
 
     /// Waits while the writer's queue is full. A loop that does not wait for each result calls this
@@ -38,14 +37,10 @@ impl PendingWrite {
     /// # Errors
     /// If the writer has stopped. The error is that of the write which has stopped it, so it says
     /// nothing about this one.
-    ///
-    /// # Panics
-    /// The writer panics at its end, usually in its task, if a write has not committed by then and no
-    /// caller has got an error.
     pub async fn queued(&self) -> Result<(), WriteError> {
         // An error means that the writer's task has ended, which the result reports.
         let _ = self.finished.clone().wait_for(|finished| *finished >= self.fits_from).await;
-        self.account.queued()
+        self.stop.get().cloned().map_or(Ok(()), Err)
     }
 }
 
@@ -54,7 +49,7 @@ impl Future for PendingWrite {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let result = Pin::new(&mut self.result).poll(context);
-        result.map(|result| self.account.tell(result.unwrap_or_else(|_| Err(ClientError::Closed.into()))))
+        result.map(|result| result.unwrap_or_else(|_| Err(ClientError::Closed.into())))
     }
 }
 

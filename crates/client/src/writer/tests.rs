@@ -240,31 +240,6 @@ async fn by_default_a_failed_append_leaves_no_hole_and_ends_a_loop() {
     assert_eq!(applied(&model), ["a"]);
 }
 
-#[test]
-fn queued_writes_that_are_lost_without_a_flush_are_a_panic() {
-    for (data, is_held, flushes, panics) in [
-        ("v", true, false, true),
-        (BAD_DATA, false, false, true),
-        (BAD_DATA, false, true, false),
-        ("v", false, false, false),
-    ] {
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let writer = runtime.block_on(async {
-            let (model, writer) = Model::start(0, 0, ROOM);
-            model.hold(is_held);
-            writer.put("k", data).queued().await.unwrap();
-            until("the write has its result", || is_held || *writer.finished.borrow() > 0).await;
-            if flushes {
-                ends(writer.flush()).await.unwrap_err();
-            }
-            writer
-        });
-        drop(runtime);
-        let end = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| drop(writer)));
-        assert_eq!(end.is_err(), panics, "{data}, held: {is_held}, flushed: {flushes}");
-    }
-}
-
 #[tokio::test]
 async fn many_failures_do_not_resend_their_neighbours_again_and_again() {
     const WRITES: usize = 1_000;
