@@ -95,6 +95,11 @@ fn a_key_with_a_ttl_is_gone_after_it() {
         assert_eq!(sees(mode), Some(3), "{mode}");
     }
     net.succeed(&["kv", "put", "seen", "again", "--if-absent"]);
+
+    // The default read neither gives a key that the next tick will remove, nor takes this machine's word for its end.
+    net.succeed(&["kv", "put", "brief", "now", "--ttl", "1ms"]);
+    let absent = net.fail(&["--timeout", "60s", "kv", "get", "brief", "--receipt", "absent.json"], 3);
+    assert_eq!(net.json(&["receipt", "verify", "absent.json"])["value"], serde_json::Value::Null, "{absent}");
 }
 
 /// A private ledger refuses reads by unregistered clients, in every read mode. Registered clients

@@ -25,7 +25,9 @@ use quorate_types::StateKey;
 use quorate_types::operation::StoredValue;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+const EXPIRY_POLL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Get {
@@ -118,18 +120,32 @@ async fn read(context: &Context, client: &Client, asked: &Get) -> Result<Found> 
                 0 => return Err(absent(name, "a quorum says that the ledger has no block yet".to_owned())),
                 _ => client.read_current(&keys).await?,
             },
-            read => read?,
+            read => after_expiry(context, client, &keys, read?).await?,
         },
     };
     if consistency.is_some() {
         note_state(context, &read);
-    } else if let Some(end) = read.kv(0).and_then(|stored| stored.expires).filter(|end| end.0 <= wall_ms()) {
-        // An idle ledger is late with the block that removes the key, but no transaction would find it.
-        return Err(absent(name, format!("by this machine's clock, it has expired at {}", time(end.0)))
-            .only_fix("to let the ledger's clock decide, with a proof: --consistency ordered")
-            .unproven());
     }
     proven(client, how, name, &read)
+}
+
+/// An idle ledger removes an expired key only at its next tick, so this waits for that block. This machine's clock
+/// may be ahead: if no such block comes, the proven value stands.
+async fn after_expiry(
+    context: &Context,
+    client: &Client,
+    keys: &[StateKey<'_>],
+    mut read: ProvenRead,
+) -> Result<ProvenRead> {
+    let is_overdue = |read: &ProvenRead| {
+        read.kv(0).and_then(|stored| stored.expires).is_some_and(|end| end.0 <= wall_ms())
+    };
+    let began = Instant::now();
+    while is_overdue(&read) && began.elapsed() < context.global.timeout / 2 {
+        tokio::time::sleep(EXPIRY_POLL).await;
+        read = client.read_current(keys).await?;
+    }
+    Ok(read)
 }
 
 fn absent(name: &[u8], why: String) -> Failure {
