@@ -67,7 +67,10 @@ impl Both<'_> {
             let print = |mut command: std::process::Command| {
                 let output = command.current_dir(self.net.dir()).output().unwrap();
                 assert!(output.status.code() != Some(2), "{line}: {output:?}");
-                (output.status.code(), steady(&known(line, &String::from_utf8_lossy(&output.stdout))))
+                // Until 0.6: the last release prints the same part of a pruned history, but exits with 0.
+                let is_partial = String::from_utf8_lossy(&output.stderr).contains("may lack older writes");
+                let code = if is_partial { Some(0) } else { output.status.code() };
+                (code, steady(&known(line, &String::from_utf8_lossy(&output.stdout))))
             };
             let both = || [self.net.place.command_of(&program(OLD), &arguments), self.net.command(&of_new)];
             // Two calls may meet different blocks, or different certificates of one block. So any output of one
