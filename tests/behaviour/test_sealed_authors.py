@@ -1,12 +1,17 @@
 """A sealed value opens only if its author could send at the block that wrote it, through every door."""
 
 import json
+import os
+import subprocess
+import sys
+import time
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
-from quorate_client import Append, FreezeClient, Key, Put, RemoveClient, UnfreezeClient
+from quorate_client import Append, FreezeClient, Key, Put, RemoveClient, RemoveOperator, UnfreezeClient
 
-from ledger import running, settle
+from ledger import ROOT, running, settle
 from test_agreed import in_parallel
 from test_sealed import ReaderFiles
 from test_sealed_proxy import serving
@@ -15,6 +20,8 @@ LOG = {"topic": "d/log"}
 # What happens to each author, and whether a value opens that another client writes before it and after each step.
 # `None` stands for a write that the state cannot date, and that is left out.
 STORIES = {
+    "expired": (["in an hour", "two hours pass"], [True, True, False]),
+    "departed": ([RemoveOperator], [True, False]),
     "removed": ([RemoveClient], [True, False]),
     "frozen": ([FreezeClient], [True, False]),
     "dismissed": ([FreezeClient, RemoveClient], [True, False, False]),
@@ -25,9 +32,41 @@ STORIES = {
 
 
 @pytest.fixture(scope="module")
-def ledger(tmp_path_factory):
+def set_clocks_right(tmp_path_factory):
+    """Until the first story calls this, the clocks of the Python SDK and of new processes are two hours behind."""
+    folder, source = tmp_path_factory.mktemp("clock"), ROOT / "tests/support/shim/clock.c"
+    shim, clock = folder / "clock.so", folder / "clock"
+    subprocess.run([os.environ.get("CC", "cc"), "-shared", "-fPIC", "-o", shim, source, "-ldl"], check=True)
+    clock.write_bytes((-7200).to_bytes(8, sys.byteorder, signed=True))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("LD_PRELOAD", str(shim))
+        patch.setenv("CLOCK_FILE", str(clock))
+        # The deadlines of gRPC need the true time, so only the SDK's modules get the false one.
+        behind = SimpleNamespace(**vars(time) | {"time": lambda: time.time() - 7200})
+        for name, module in list(sys.modules.items()):
+            if name.startswith("quorate_client.") and vars(module).get("time") is time:
+                patch.setattr(module, "time", behind)
+
+        def set_right():
+            # The nodes have mapped the file, so it must not be truncated.
+            with clock.open("r+b") as file:
+                file.write(bytes(8))
+            patch.undo()
+
+        yield set_right
+
+
+@pytest.fixture(scope="module")
+def ledger(tmp_path_factory, set_clocks_right):
     with running(tmp_path_factory.mktemp("ledger"), "--private") as net:
         yield net
+
+
+@pytest.fixture(scope="module")
+def other(ledger, written):
+    """Connects only once the clocks are right."""
+    with closing(ledger.client()) as client:
+        yield client
 
 
 @pytest.fixture(scope="module")
@@ -36,7 +75,7 @@ def ann(ledger):
 
 
 @pytest.fixture(scope="module")
-def written(ledger, other, ann):
+def written(ledger, ann, set_clocks_right):
     """For each key: its value, its entry in the topic `d/log`, and whether they open. The order is the topic's."""
     found = {}
 
@@ -45,19 +84,25 @@ def written(ledger, other, ann):
         found[key] = stored, entry, opens
         return sender.execute([Put(key, stored), Append("d/log", entry)]).committed()
 
-    with closing(ledger.client("operator")) as operator:
-        for name, (steps, verdicts) in STORIES.items():
+    for name, (steps, verdicts) in STORIES.items():
+        if RemoveOperator in steps:
+            ledger.run("operator", "add", name, ledger.new_key(name), "--approvals", "1")
+        else:
             ledger.run("client", "add", name, ledger.new_key(name))
-            with closing(ledger.client(name)) as author:
-                write(author, author, f"d/{name}/own", True)
-                for number, (step, opens) in enumerate(zip([None, *steps], verdicts, strict=True)):
-                    if isinstance(step, str):
-                        ledger.new_key(f"{name}2")
-                        author.rotate(ledger.key(f"{name}2"), at_once=step == "at once").committed()
-                    elif step:
+        with closing(ledger.client(name)) as author:
+            write(author, author, f"d/{name}/own", True)
+            for number, (step, opens) in enumerate(zip([None, *steps], verdicts, strict=True)):
+                if step == "two hours pass":
+                    set_clocks_right()
+                elif isinstance(step, str):
+                    ledger.new_key(f"{name}2")
+                    author.rotate(ledger.key(f"{name}2"), at_once=step == "at once").committed()
+                elif step:
+                    with closing(ledger.client("operator")) as operator:
                         operator.propose([step(Key.read(ledger.key(name)).public)]).committed()
-                    if opens is not None:
-                        write(other, author, f"d/{name}/{number}", opens)
+                if opens is not None:
+                    with closing(ledger.client()) as relay:
+                        write(relay, author, f"d/{name}/{number}", opens)
     # A new client with the name of a removed one does not revive the old key.
     ledger.run("client", "add", "removed", ledger.new_key("successor"))
     ledger.run("client", "add", "narrow", ledger.new_key("narrow"))
@@ -65,7 +110,8 @@ def written(ledger, other, ann):
     ledger.run("role", "give", "wide", "client")
     ledger.run("role", "revoke", "default", "all")
     ledger.run("role", "allow", "default", "read", "d/*")
-    settle(other, other.put("last", "").committed().height)
+    with closing(ledger.client()) as client:
+        settle(client, client.put("last", "").committed().height)
     return found
 
 
@@ -92,7 +138,7 @@ def test_commands(ledger, written, person):
         done = attempt(f"-o json topic read d/log --consistency {level}")
         assert [one["entry"] for one in json.loads(done.stdout)["entries"]] == entries(written), done.stderr
     raw = attempt("topic read d/log --raw")
-    assert raw.returncode != 0 and raw.stdout == "".join(filter(None, entries(written))) and "entry 2" in raw.stderr
+    assert raw.returncode != 0 and raw.stdout == "".join(filter(None, entries(written))) and "entry 3" in raw.stderr
 
 
 @pytest.mark.parametrize("person", ["client", "narrow"])
