@@ -47,6 +47,14 @@ impl Cells {
         }
     }
 
+    /// Refuses a `value` that a person has typed with a space after the separator.
+    pub(super) fn check_indent(&self, value: &str) -> Result<(), Fault> {
+        match !self.is_verbatim && value.starts_with(' ') {
+            true => Err(doubt(value, "begins with a space", "remove the spaces after the separators")),
+            false => Ok(()),
+        }
+    }
+
     fn check(&self, row: &Row) -> Result<(), Fault> {
         if row.is_comment() {
             return Err(doubt(row.text(0), "begins like a comment, but CSV has none", "remove the line"));

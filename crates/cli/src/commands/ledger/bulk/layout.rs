@@ -145,21 +145,29 @@ fn unsettled(
     let mut row = first;
     for _ in 0..FIRST_ROWS {
         if !may_be_title(&row) && !row.is_comment() {
-            let (at, after) = (source.line, source.line + row.lines);
+            let at = source.line;
             let mut why =
                 format!("no heading names the columns key and value; this row reads {}", row.told());
-            let mut fix = match at == line && from == 1 {
-                true => "if it is a heading, pass --heading; if it is data, --no-heading".to_owned(),
-                false => format!(
-                    "if it is a heading, pass --no-heading --from-line {after}; if it is data, --no-heading \
-                     --from-line {at}"
-                ),
+            let fix = if at == line && from == 1 {
+                why.extend(
+                    table::later_rows(source, &row)
+                        .first()
+                        .map(|next| format!(", and the next {}", next.told())),
+                );
+                "if it is a heading, pass --heading; if it is data, --no-heading; if it is a title, name the \
+                 headings below it: --key-column COLUMN --value-column COLUMN"
+                    .to_owned()
+            } else {
+                let mut fix = format!(
+                    "if it is a heading, pass {}; if it is data, --no-heading --from-line {at}",
+                    under(&row, at)
+                );
+                if at != line {
+                    why += &format!(", and line {line} may be a title");
+                    fix += if is_split { "; if every row is data, --no-heading" } else { "" };
+                }
+                fix + if choices.heading { " in place of --heading" } else { "" }
             };
-            if at != line {
-                why += &format!(", and line {line} may be a title");
-                fix += if is_split { "; if every row is data, --no-heading" } else { "" };
-                fix += if choices.heading { "; leave out --heading" } else { "" };
-            }
             return source.bad(Fault::new(why, fix));
         }
         source.consume(row.next, row.lines);
@@ -171,6 +179,20 @@ fn unsettled(
         false => one_column(),
     };
     fault.at(&format!("line {line} of {}", source.name))
+}
+
+/// The options that import the rows below a `heading` in line `at`, whatever titles stand above it.
+fn under(heading: &Row, at: u64) -> String {
+    let (names, columns) = (heading.names(), Vec::from_iter(heading.filled()));
+    let named = Vec::from_iter(columns.iter().map(|column| table::selection(&names, &[*column])));
+    match &named[..] {
+        // Only a name finds the heading, and only in the first rows.
+        [key, value] if at <= FIRST_ROWS as u64 && named.iter().any(|one| one.parse::<usize>().is_err()) => {
+            format!("--key-column {key} --value-column {value}")
+        }
+        [_, _, _, ..] => "--key-column COLUMN --value-column COLUMN".to_owned(),
+        _ => format!("--no-heading --from-line {}", at + heading.lines),
+    }
 }
 
 fn one_column() -> Fault {
@@ -189,9 +211,11 @@ impl Layout {
     ) -> Result<Option<Self>> {
         let (separators, marks) = (table::separators(source, choices.separator), choices.marks());
         let is_heading = |row: &Row| marks.iter().all(|name| row.has(name));
+        // A row with one mark may be data, but one with both is the heading, even below the user's.
+        let is_first = choices.heading && marks.len() == 1;
         let known = match choices.no_heading {
             true => None,
-            false => table::heading(source, &separators, is_heading, from, choices.heading)?,
+            false => table::heading(source, &separators, is_heading, from, is_first)?,
         };
         let is_named = known.is_some() || !choices.names().is_empty();
         let has_heading = !choices.no_heading && (is_named || choices.heading);
@@ -320,6 +344,8 @@ impl Layout {
                 "remove the line; if it is data, set that key with kv put",
             ));
         }
+        self.cells.check_total(&row)?;
+        self.cells.check_indent(row.text(self.value))?;
         let (key, value) = (self.cells.key(&row)?.into_bytes(), std::mem::take(&mut row.cells[self.value]));
         let span = Span { first: source.line, last: source.line + row.lines - 1 };
         source.consume(row.next, row.lines);

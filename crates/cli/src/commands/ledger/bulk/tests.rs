@@ -24,7 +24,7 @@ fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
 #[test]
 fn csv_is_read_as_people_save_it() {
     for (input, options, expected) in [
-        ("key,value\na,007\nb, x \n", "", "2:a=007 | 3:b= x "),
+        ("key,value\na,007\nb,x \n", "", "2:a=007 | 3:b=x "),
         ("a,1\r\n\r\n,\r\nb,\r\n\u{1a}", "--no-heading", "1:a=1 | 4:b="),
         ("\u{feff}Value;Note;KEY\r1,5;;a\r2;x;b", "--ignore note", "2:a=1,5 | 3:b=2"),
         ("sep=|\na|1,2;3\n", "--no-heading", "2:a=1,2;3"),
@@ -36,7 +36,6 @@ fn csv_is_read_as_people_save_it() {
         ("sku,name,count\nA,bolt,3\n", "--key-column SKU --value-column count", "2:A=3"),
         ("Stock\ncount,sku\n3,A\n", "--key-column sku", "3:A=3"),
         ("A,bolt,3\n", "--no-heading --key-column 3 --value-column 1", "1:3=A"),
-        ("name,price\nkey,value\n", "--heading", "2:key=value"),
         (",colour\nplum,blue\n", "--heading", "2:plum=blue"),
         ("key,value\n", "--no-heading", "1:key=value"),
         ("a;1,5\n", "--no-heading --separator ;", "1:a=1,5"),
@@ -167,7 +166,28 @@ fn a_doubt_stops_the_import_and_names_the_option_that_settles_it() {
         ("fruit,colour\nplum,blue\n", "", "--heading", "2:plum=blue"),
         ("plum,blue\n", "", "--no-heading", "1:plum=blue"),
         ("a,\n", "", "--no-heading", "1:a="),
-        ("May report,\nfruit,colour\nplum,blue\n", "", "--no-heading --from-line 3", "3:plum=blue"),
+        (
+            "May report,\nfruit,colour\nplum,blue\n",
+            "",
+            "--key-column fruit --value-column colour",
+            "3:plum=blue",
+        ),
+        (
+            "Prices\n\nArticle;Price\nnut;0,05\n",
+            "--heading",
+            "--key-column Article --value-column Price",
+            "4:nut=0,05",
+        ),
+        ("Prices\n2026,2027\n1,2\n", "", "--no-heading --from-line 3", "3:1=2"),
+        ("Stock;2027\nkey;value\nbolt;1\n", "--heading", "--from-line 2", "3:bolt=1"),
+        (
+            "Stock;2027\nsku;count\nbolt;1\n",
+            "--key-column sku --value-column count",
+            "--from-line 2",
+            "3:bolt=1",
+        ),
+        ("key,value\nbolt, 1\n", "", "--verbatim", "2:bolt= 1"),
+        ("key,value\nTotal,3\n", "", "--verbatim", "2:Total=3"),
         ("# fruit, in May\nplum,blue\n", "", "--no-heading --from-line 2", "2:plum=blue"),
         ("key,ttl,value\na,5,1\n", "", "--ignore ttl", "2:a=1"),
         (r#"{"key":"a","value":"1","ttl":5}"#, "", "--ignore ttl", "1:a=1"),

@@ -269,7 +269,9 @@ impl Reader<'_> {
             clients.push((*line, row));
         }
         let Some((line, _)) = clients.first() else { return Ok(()) };
-        let name = headed_name.or(others.first().copied());
+        // Of several columns, this one is only proposed, and a running number would be a poor name.
+        let has_words = |at: &&usize| cell(first, **at).contains(char::is_alphabetic);
+        let name = headed_name.or(others.iter().find(has_words).or(others.first()).copied());
         let name = name.ok_or_else(|| self.bad(*line, "the name of the client is missing", FORM))?;
         let length = heading.unwrap_or(first).cells.len();
         for (line, row) in &clients {

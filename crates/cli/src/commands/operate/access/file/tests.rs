@@ -141,6 +141,7 @@ fn any_other_list_names_the_option_that_settles_it() {
         ("name,key,before\nshop,K1,K3\ntill,K2,", "--ignore before"),
         ("shop,K1,frozen foods\ntill,K2,\"first line\n# second line\"", "--ignore 3"),
         ("shop;K1;before,K3\ntill;K2", "--ignore 3"),
+        ("1,shop,K1\n2,till,K2", "--ignore 1"),
     ] {
         let refusal = parsed(text, "").unwrap_err();
         assert!(refusal.contains(&format!("pass {option}")), "{text:?}: {refusal}");
