@@ -69,7 +69,15 @@ fn a_proposal_outlasts_restarts_damage_and_a_member_that_is_down() {
     let withdrawn = text(&withdrawn["proposal"]);
     let not_hers = net.fail(&words(&format!("proposal withdraw {withdrawn}")), 4);
     assert_eq!(not_hers["what"], "only the proposer can withdraw a proposal");
-    said(&net, &format!("proposal withdraw {withdrawn} {BOB}"));
+    // One member is too few to hold an approval or a withdrawal. The same command mends that.
+    let alone = format!("--timeout 60s -e {} --genesis genesis.toml --follow-members never", net.api(0));
+    for line in
+        [format!("proposal approve {withdrawn} {CAROL}"), format!("proposal withdraw {withdrawn} {BOB}")]
+    {
+        let refused = net.fail(&words(&format!("{alone} {line}")), 7);
+        assert!(text(&refused["why"]).starts_with("only 1 of the members took it"), "{refused}");
+        said(&net, &line);
+    }
 
     // Only node3 keeps a sound copy, and the command is told of node0 alone.
     let file = |node: usize| net.dir().join(format!("node{node}/data/raise-proposals"));

@@ -97,8 +97,9 @@ struct Found {
 
 const FOUND: &str = "a raise is found among the raises";
 
-/// Connects as an operator, and finds the pending proposal with the id `prefix`.
-async fn find(context: &Context, prefix: &Prefix) -> Result<Found> {
+/// Connects as an operator, and finds the pending proposal with the id `prefix`. With `even_withdrawn`,
+/// also finds a raise that is withdrawn, which too few members may know.
+async fn find(context: &Context, prefix: &Prefix, even_withdrawn: bool) -> Result<Found> {
     let context = &as_operator(context);
     let client = context.client(None).await?;
     let height = client.access().newest().await?.height;
@@ -106,7 +107,9 @@ async fn find(context: &Context, prefix: &Prefix) -> Result<Found> {
     let now = look(&client, id, height).await?;
     let raises = if now.stored.is_none() { proposals::if_any(context, &client).await? } else { None };
     let raise = match raises.as_ref().and_then(|raises| fate::of_raise(raises, id)) {
-        Some((_, Some(ended))) => return Err(ended.failure(format!("the proposal {id} is not pending"))),
+        Some((_, Some(ended))) if !(even_withdrawn && matches!(ended.fate, fate::Fate::RaiseWithdrawn)) => {
+            return Err(ended.failure(format!("the proposal {id} is not pending")));
+        }
         raise => raise.map(|(proposal, _)| proposal),
     };
     let Some(proposal) = now.pending(&client).cloned().or(raise) else {
@@ -124,7 +127,7 @@ async fn find(context: &Context, prefix: &Prefix) -> Result<Found> {
 /// Prints what the proposal `id` changes, and approves it.
 pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, group: Group) -> Result {
     let Found { client, height, proposal, voters, raises } =
-        find(context, &Prefix::read_to_approve(id)?).await?;
+        find(context, &Prefix::read_to_approve(id)?, false).await?;
     let details = details::of((&client, height), &voters, &proposal, true).await?;
     let approval = Approval {
         kind: proposal.kind(),
@@ -165,7 +168,7 @@ pub(super) async fn approve(context: &Context, id: &str, ready: Option<&str>, gr
 
 /// Withdraws the operator's own proposal `id`.
 pub(super) async fn withdraw(context: &Context, id: &str, group: Group) -> Result {
-    let Found { client, height, proposal, voters, raises } = find(context, &Prefix::read(id)?).await?;
+    let Found { client, height, proposal, voters, raises } = find(context, &Prefix::read(id)?, true).await?;
     let withdrawn = match proposal.matter {
         Matter::Raise(_) => {
             proposals::withdraw(context, raises.expect(FOUND), proposal.id, &as_operator(context).own_key()?)

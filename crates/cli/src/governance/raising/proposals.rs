@@ -28,7 +28,7 @@ pub(crate) async fn approve(
     key: &SigningKey,
 ) -> Result<RaiseProposal> {
     let held = raises.approve(proposal, key).await?;
-    check_held(&held)?;
+    check_held(&held, "this command again")?;
     Ok(held.proposal)
 }
 
@@ -46,18 +46,20 @@ pub(crate) async fn withdraw(
             .fix("sign with the proposer's key, or let the proposal expire"),
         other => other.into(),
     })?;
-    check_held(&held)?;
+    // The first digits of an id find only a pending proposal.
+    check_held(&held, &format!("quorate proposal withdraw {id}"))?;
     let until = time(held.proposal.plan().until.0);
     context.output.note(format!("the approvals that were given stay valid signatures until {until}"));
     Ok(())
 }
 
-fn check_held(held: &Held) -> Result {
+fn check_held(held: &Held, again: &str) -> Result {
     let Some(holders) = held.only_by else { return Ok(()) };
     Err(Failure::new(ErrorCode::NoQuorum)
         .what("other operators may not see this")
         .why(format!("only {holders} of the members took it, and it needs f + 1"))
-        .fix("run this command again when more members answer; to see which do: quorate status"))
+        .fix(format!("when more members answer, run {again}"))
+        .fix("to see which do: quorate status"))
 }
 
 /// Carries out `steps`, which have enough approvals.
