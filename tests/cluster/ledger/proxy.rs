@@ -52,6 +52,8 @@ pub(crate) struct Proxy {
     pub(crate) etcd: String,
     consul: String,
     kubernetes: String,
+    /// Only with `--http`.
+    http: Option<String>,
 }
 
 impl Proxy {
@@ -65,7 +67,7 @@ impl Proxy {
         let ports: Value = serde_json::from_str(&line).unwrap();
         let [etcd, consul, kubernetes] =
             ["etcd", "consul", "kubernetes"].map(|name| ports[name].as_str().unwrap().to_owned());
-        Self { _process: process, etcd, consul, kubernetes }
+        Self { _process: process, etcd, consul, kubernetes, http: ports["http"].as_str().map(str::to_owned) }
     }
 
     /// Calls etcd's JSON interface.

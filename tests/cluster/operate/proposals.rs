@@ -207,6 +207,16 @@ fn a_proposal_with_enough_approvals_has_a_way_out(net: &Net<'_>) {
     let rotation = propose(net, 3, "member rotate --dir node0");
     approve(net, 2, &rotation);
     has(&refusal(net, 2, "member rotate --dir node0", 4), &["proposed already"]);
+    // The ledger itself would take the second of three approvals.
+    let (doomed, removal) = (propose(net, 1, "client freeze till3"), propose(net, 1, "client remove till3"));
+    for operator in [2, 3] {
+        approve(net, operator, &removal);
+    }
+    let withdraw = format!("proposal withdraw {doomed}");
+    let refused = refusal(net, 2, &format!("proposal approve {doomed}"), 4);
+    has(&refused, &["cannot be carried out", "client till3", &withdraw]);
+    assert_eq!(show(net, &doomed)["approvals"], 1);
+    json(net, 1, &withdraw);
     let lower = propose(net, 1, "operator approvals 2");
     approve(net, 2, &lower);
     assert!(json(net, 3, &format!("proposal approve {lower} --wait"))["effective_from"].is_number());

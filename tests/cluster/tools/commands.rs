@@ -400,6 +400,8 @@ fn every_refusal_has_its_own_error_code() {
     fail(&["kv", "put", "a", "2", "--if-absent"], 4, "Q0413");
     fail(&["kv", "get", "missing"], 3, "Q0506");
     fail(&["kv", "put", "a", "1", "--valid-for", "100h"], 5, "Q0406");
+    fail(&["key", "new", "--name", "eve", "--out", "stranger.pem"], 2, "Q0101");
+    assert!(!net.dir().join("stranger.pem").exists());
     net.run(&["key", "new", "--out", "stranger.pem"]);
     fail(&["--key", "stranger.pem", "kv", "put", "a", "1"], 8, "Q0402");
     let big = "x".repeat(100_000);

@@ -4,7 +4,8 @@ use crate::ledger::http::{Answer, send};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use support::harness::{Net, Place, same_in_all, until};
+use std::process::Output;
+use support::harness::{Net, Place, same_in_all, until, words};
 
 const BEHIND: usize = 3;
 
@@ -80,6 +81,12 @@ fn x7_a_gateway_that_is_behind_returns_no_stale_state() {
         assert_eq!(stranger.get(path).status, 401, "{path}");
     }
 
+    let behind =
+        format!("--genesis genesis.toml -k keys/client.pem -e {} --follow-members never", net.api(BEHIND));
+    let history = |options: &str| net.run(&words(&format!("{behind} history k --limit 1 {options}")));
+    let is_old = |output: Output| output.status.success() && output.stdout.ends_with(b"\told\n");
+    assert!(is_old(history("--timeout 60s")));
+
     net.succeed(&["testnet", "partition", "0,1,2|3"]);
     reader.write("cut off");
     assert_eq!(reader.get("/v1/kv/k?read=local").json()["value"], "old", "a local read is stale");
@@ -94,6 +101,14 @@ fn x7_a_gateway_that_is_behind_returns_no_stale_state() {
     until("the gateway names the silent members", || {
         reader.get(&format!("{CURRENT}?wait_ms=100")).body.contains("no answer from node0, node1, node2")
     });
+    // On a busy machine, the short timeout can also end an earlier step of the command.
+    until("history names the lack of a quorum", || {
+        let output = history("--timeout 500ms");
+        assert!(!output.status.success() && output.stdout.is_empty(), "{output:?}");
+        let said = String::from_utf8_lossy(&output.stderr);
+        said.contains("Q0510") && said.contains("--consistency proven")
+    });
+    until("a proven history needs none", || is_old(history("--timeout 500ms --consistency proven")));
     let waiting = reader.begin(CURRENT);
     net.succeed(&["testnet", "heal"]);
     reader.finds(waiting, "cut off");

@@ -307,6 +307,16 @@ fn clients(net: &Net<'_>) {
     assert_eq!(net.agree("client add --file clients.csv"), "9 clients are registered");
     assert_eq!(net.json("client list")["clients"], net.truth("client list")["clients"]);
 
+    // Only the list of all clients shows that a name looks like another.
+    net.plot.lock().unwrap().garbles_clients = true;
+    let add = format!("client add SHOP {} {FIRST}", net.new_key("twin"));
+    let refused = net.through(&net.lone_liar, &add);
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && said.contains("names of all clients are needed"), "{refused:?}");
+    let id = net.json_through(&net.lone_liar, &format!("{add} --allow-same-name"))["proposal"].take();
+    net.plot.lock().unwrap().garbles_clients = false;
+    net.truth(&format!("proposal withdraw {} {FIRST}", text(&id)));
+
     assert!(!net.through(&net.lone_liar, &format!("client freeze shop {FIRST}")).status.success());
     assert_eq!(net.agree("client freeze shop"), format!("client shop ({shop}) is frozen"));
     assert_eq!([net.state_of(&shop), net.state_of(&bank)], ["frozen", "active"]);

@@ -25,6 +25,8 @@ pub(crate) struct Plot {
     pub(crate) ready: v1::Ready,
     /// The liar leaves proposals out of its lists, instead of rewording them.
     pub(crate) hides_proposals: bool,
+    /// The liar makes every list with a client in it unreadable.
+    pub(crate) garbles_clients: bool,
 }
 
 pub(crate) fn lies(plot: Arc<Mutex<Plot>>) -> Box<Lie> {
@@ -67,6 +69,9 @@ fn access(found: &mut v1::Access, plot: &Plot) {
     (found.height, found.approvals, found.view_timeout_ms) = (FAR_AHEAD, 1, 4_321);
     for client in found.clients.iter_mut().filter(|client| client.name == "shop") {
         client.key.clone_from(&plot.other_client);
+    }
+    if plot.garbles_clients {
+        found.clients.iter_mut().for_each(|client| client.key.clear());
     }
     found.operators.retain(|operator| operator.key == operator.person);
     for operator in found.operators.iter_mut().filter(|operator| operator.name == "ann") {

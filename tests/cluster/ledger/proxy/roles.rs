@@ -73,6 +73,19 @@ fn a_narrow_key_touches_no_wider_lease_and_its_proxy_ends_only_its_own() {
     let health = ask(&narrow.etcd, "GET /health", "").body;
     assert!(!health.contains("may not revoke"), "the proxy has tried to end the wide lease: {health}");
 
-    let _wide = Proxy::start(&net, "");
+    let wide = Proxy::start(&net, "");
     until("a wide proxy ends the wide lease", || leases(&narrow) == [2]);
+
+    // Clients of etcd and Consul retry a 429 or 503, which would never help.
+    net.json(&words("role budget default 0"));
+    for refused in
+        [wide.call("kv/put", &json!({ "key": base64("a") })), ask(&wide.consul, "PUT /v1/kv/a", "1")]
+    {
+        assert!(
+            refused.status == 403 && refused.body.contains("budget"),
+            "{} {}",
+            refused.status,
+            refused.body
+        );
+    }
 }

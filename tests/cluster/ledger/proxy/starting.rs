@@ -101,11 +101,17 @@ fn health_says_when_the_gateways_serve_another_ledger() {
         net
     };
     let first = at_one_port();
-    let proxy = Proxy::start(&first, "");
+    let proxy = Proxy::start(&first, "--http 127.0.0.1:0");
     drop(first);
     std::fs::rename(place.path("net"), place.path("former")).unwrap();
     let _second = at_one_port();
     until("health names the cause", || ask(&proxy.etcd, "GET /health", "").body.contains("the new genesis"));
+    let http = proxy.http.as_ref().unwrap();
+    until("a read names the cause", || {
+        let read = ask(http, "POST /verified/v1/get", r#"{"key":"a"}"#);
+        assert_ne!(read.status, 200, "{}", read.body);
+        read.status == 503 && read.json()["code"] == "Q0303"
+    });
 }
 
 /// The transactions that operators have sent, in all blocks.
