@@ -202,7 +202,13 @@ impl Context {
 
     /// A builder with the gateways, the TLS settings, the genesis and the key of this command.
     fn builder(&self) -> Result<Builder> {
-        let builder = Client::builder().endpoints(self.endpoints()?).timeout(self.global.timeout);
+        let (endpoints, global) = (self.endpoints()?, &self.global);
+        // The builder would take the addresses of a testnet for the user's own choice.
+        let is_plain = global.endpoint.is_empty() && endpoints.iter().any(|one| one.starts_with("http://"));
+        if is_plain && (global.tls_trust.is_some() || global.tls_identity.is_some()) {
+            return Err(ClientError::OnlyPlain.into());
+        }
+        let builder = Client::builder().endpoints(endpoints).timeout(global.timeout);
         let mut builder = self.with_tls(builder)?;
         if self.global.follow_members != Follow::Auto {
             builder = builder.follow_members(self.global.follow_members == Follow::Always);

@@ -256,6 +256,11 @@ impl From<ClientError> for Failure {
         match error {
             ClientError::Key(error) => Self::from(error).recoded(failure.code),
             ClientError::NoTrustRoot | ClientError::NoEndpoint => failure,
+            ClientError::OnlyPlain => failure
+                .what("nothing was sent, since it would have travelled in plain")
+                .why(error.to_string())
+                .only_fix("name the gateways that serve TLS: --endpoint https://HOST:PORT")
+                .fix("or leave out --tls-trust and --tls-identity, and unset their variables"),
             ClientError::Unreachable(why) if failure.code == ErrorCode::NotReady => {
                 failure.why(why).on_its_way()
             }

@@ -365,6 +365,10 @@ impl Builder {
         if endpoints.is_empty() {
             endpoints = trust.genesis().members.iter().map(|member| member.api.clone()).collect();
             endpoints.retain(|api| !api.is_empty());
+            let is_plain = |api: &String| api.starts_with("http://");
+            if self.tls != Tls::default() && !endpoints.is_empty() && endpoints.iter().all(is_plain) {
+                return Err(ClientError::OnlyPlain);
+            }
         }
         if endpoints.is_empty() {
             return Err(ClientError::NoEndpoint);

@@ -129,6 +129,9 @@ pub enum ClientError {
     /// The builder was given no gateway addresses, and the genesis lists none.
     #[error("no endpoint was given, and the genesis names none")]
     NoEndpoint,
+    /// The builder was given certificates but no addresses, and the genesis lists only plain ones.
+    #[error("the certificates would protect nothing, because the genesis has only http:// addresses")]
+    OnlyPlain,
     /// An address or a TLS certificate is malformed.
     #[error("{0}")]
     Endpoint(#[from] EndpointError),
@@ -369,7 +372,7 @@ impl ClientError {
         match self {
             Self::Io(_, error) if error.kind() == ErrorKind::InvalidInput => ErrorCode::LimitExceeded,
             Self::Io(..) | Self::Session(SessionError::Io(..)) => ErrorCode::Io,
-            Self::Session(_) | Self::Endpoint(_) => ErrorCode::BadInput,
+            Self::Session(_) | Self::Endpoint(_) | Self::OnlyPlain => ErrorCode::BadInput,
             Self::GenesisFile(..) | Self::Genesis(_) => ErrorCode::BadGenesis,
             Self::NoTrustRoot => ErrorCode::NoTrustRoot,
             Self::NoEndpoint => ErrorCode::NoEndpoint,

@@ -20,6 +20,19 @@ fn the_commands_of_a_client_fit_together() {
     proofs_are_of_the_right_transaction(&net);
     every_write_takes_a_fence(&net);
     a_holder_without_its_lock_writes_nothing(&net);
+    certificates_are_never_idle(&net);
+}
+
+/// Neither a testnet's addresses nor those of a genesis may turn a wish for TLS into plain text.
+fn certificates_are_never_idle(net: &Net<'_>) {
+    net.succeed(&words("tls new --host localhost --out server"));
+    let put = "kv put secret 1 --tls-trust ca.pem";
+    assert!(net.fail(&words(put), 1).to_string().contains("only http:// addresses"));
+    // A copy of the genesis names no testnet.
+    std::fs::copy(net.dir().join("genesis.toml"), net.place.path("copy.toml")).unwrap();
+    let elsewhere = "kv put secret 1 --tls-trust net/ca.pem --genesis copy.toml --key net/keys/client.pem";
+    assert!(net.place.fail(&words(elsewhere), 1).to_string().contains("only http:// addresses"));
+    net.fail(&words("kv get secret"), 3);
 }
 
 fn reading_writes_nothing(net: &Net<'_>) {
@@ -70,9 +83,10 @@ echo '{"operations": [{"get": {"key": "job"}}, {"put": {"key": "job", "value": "
 env -u QUORATE_FENCE "$0" tx submit --file tx.json --dry-run > signed
 "$0" lease end outer
 printf 'key,value\njob,import\n' > keys.csv
+"$0" key new --out next.pem
 for write in 'kv put job late' 'kv delete job' 'kv cas job late --expect tx' 'kv import keys.csv' \
     'topic append job late' 'topic append job --lines lines' 'tx submit --file tx.json' \
-    "tx submit --hex $(cat signed)" 'contract call any request' 'lease end inner'; do
+    "tx submit --hex $(cat signed)" 'contract call any request' 'lease end inner' 'client rotate --to next.pem'; do
   "$0" $write 2> refusal && exit 1
   grep Q0419 refusal
 done

@@ -82,7 +82,9 @@ fn a_stolen_key_stays_revoked_through_renewals_and_new_files_of_trust() {
     assert_eq!(json(&place, "tls revoke a/tls.pem")["serials"].as_array().unwrap().len(), 2);
     json(&place, "tls add --host 10.0.0.1 --out a");
     assert_ne!(text("a/tls-key.pem"), key);
-    json(&place, "tls revoke b/tls.pem");
+    // Every certificate of a file counts, apart from the authority's.
+    write(place.path("several.pem"), [&*second, &text("b/tls.pem"), &text("ca.pem")].concat()).unwrap();
+    json(&place, "tls revoke several.pem");
     json(&place, "tls new --host other --ca other --out other");
     for foreign in ["other/tls.pem", "ca.pem"] {
         place.fail(&["tls", "revoke", "c/tls.pem", foreign], 1);

@@ -77,7 +77,10 @@ fn a_clone_and_its_original_refuse_each_other() {
     let (_nodes, clone) = (Nodes::start(&net, "trial/solo"), client_of("trial"));
     until_it_commits(&net, &clone);
     assert_eq!(json(&net, &format!("{clone} kv get shared"))["value"], "1");
-    let (_, text) = printed(&net, &format!("{clone} history shared"));
+    let (code, text) = printed(&net, &format!("{clone} history shared"));
+    assert_eq!(code, Some(3), "{text}");
+    let later = text.rsplit_once("ask only for these: ").unwrap().1.lines().next().unwrap();
+    json(&net, &format!("{clone} history shared {later}"));
     let complete = format!("complete from the opening on, which is block {}", cloned["opening_height"]);
     assert!(
         text.contains(&complete) && text.contains("in the original") && !text.contains("archive"),

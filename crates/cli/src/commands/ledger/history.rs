@@ -201,12 +201,9 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     let opening = predecessor.map(Predecessor::opening).filter(|opening| {
         matches!(source, Source::Key(_)) && source.complete_from().saturating_sub(1) <= *opening
     });
-    if count == 0 && (gap.is_none() || predecessor.is_some()) {
-        let range = if opening.is_some() { "after its opening, " } else { "" };
+    if count == 0 && gap.is_none() {
         let subject = quoted(&subject);
-        context
-            .output
-            .note(format!("the ledger has no write of {subject} {range}in the range that was searched"));
+        context.output.note(format!("the ledger has no write of {subject} in the range that was searched"));
     }
     let next = last.as_ref().filter(|_| !is_over).map(place);
     if let Some(next) = &next {
@@ -214,27 +211,23 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
         let output = if asked.range.limit.is_some() { context.output } else { context.output.loud() };
         output.note(format!("to see earlier writes, if there are any, add: --before {next}"));
     }
-    // The blocks of a reopened ledger are all there if they begin at its opening.
-    let is_whole = opening.is_some() || matches!(source, Source::Topic(_));
-    let mut lack = None;
-    if let (Some(gap), Some(old)) = (&gap, predecessor.filter(|_| is_whole)) {
-        context.output.loud().note(opening.map_or(gap.clone(), |opening| {
+    let lack = gap.map(|gap| {
+        let why = opening.map_or(gap, |opening| {
             format!("the list is complete from the opening on, which is block {opening}: older writes are in another ledger")
-        }));
-        context.output.note(old.way());
-    } else if let Some(gap) = gap {
-        let failure = Failure::new(ErrorCode::Pruned)
-            .what("the history may lack older writes")
-            .why(gap)
-            .fix("ask a replica that keeps all blocks: --endpoint URL");
-        lack = Some(match source {
-            Source::Key(_) => {
-                failure.fix(format!("or ask only for these: --down-to {}", source.complete_from()))
-            }
+        });
+        let mut failure = Failure::new(ErrorCode::Pruned).what("the history may lack older writes").why(why);
+        if opening.is_none() {
+            failure = failure.fix("ask a replica that keeps all blocks: --endpoint URL");
+        }
+        if let Some(old) = predecessor {
+            failure = failure.fix(old.way());
+        }
+        match source {
+            Source::Key(_) => failure.fix(format!("or ask only for these: --down-to {}", source.complete_from())),
             Source::Topic(_) if count > 0 => failure.fix(format!("or ask only for these: --limit {count}")),
             Source::Topic(_) => failure,
-        });
-    }
+        }
+    });
     if let Some(list) = export {
         list.end(&Value::Null);
     } else if context.output.is_json() {

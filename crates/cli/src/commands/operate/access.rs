@@ -412,6 +412,7 @@ async fn rotate(context: &Context, to: &Path, at_once: bool, open: Option<&Path>
         .fix("create the next key: quorate key new --out FILE"));
     }
     let reader = reader::Rotation::plan(context, &client, open).await?;
+    crate::fences::check(&client).await?;
     let done = submit_call(context, client.access().rotate_to(&next, at_once)).await?;
     let height = done.verified.height;
     settle(context, &client, height.get()).await;

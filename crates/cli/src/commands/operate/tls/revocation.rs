@@ -66,6 +66,10 @@ impl Record {
         parsed(&self.own.certificates()[0])
     }
 
+    fn is_own(&self, der: &[u8]) -> bool {
+        self.own.certificates().iter().any(|own| own.as_ref() == der)
+    }
+
     fn has_issued(&self, der: &[u8]) -> bool {
         let is_signed = |(one, by): (X509Certificate<'_>, X509Certificate<'_>)| {
             one.public_key().raw != by.public_key().raw && one.verify_signature(Some(by.public_key())).is_ok()
@@ -149,13 +153,17 @@ pub(super) fn run(context: &Context, options: &Revoke) -> Result {
     let mut record = Record::read(&options.ca, &authority)?;
     let mut named = Vec::new();
     for path in &options.certificates {
-        let der = certificates_of(path)?.swap_remove(0);
-        if !record.has_issued(&der) {
-            let why =
-                format!("the authority in {} has not issued it, or it is that authority's own", ca.display());
+        let mut all = certificates_of(path)?;
+        // The file of a chain ends with the authority's own certificate.
+        all.retain(|der| !record.is_own(der));
+        if all.is_empty() || !all.iter().all(|der| record.has_issued(der)) {
+            let why = format!(
+                "the authority in {} has not issued all its certificates, or it is that authority's own",
+                ca.display()
+            );
             return Err(Failure::input(format!("{} cannot be revoked", path.display()), why).only_fix(fix));
         }
-        named.push(der);
+        named.extend(all);
     }
     named.iter().try_for_each(|der| record.keep(der))?;
     let named = Vec::from_iter(named.iter().filter_map(|der| parsed(der)));
