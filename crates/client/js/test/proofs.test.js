@@ -91,6 +91,7 @@ test("a bad file gets a message that names the cause", async () => {
     [undefined, /pass the contents of the file/],
     [JSON.parse(plain), /pass the contents of the file.*not Object/],
     [Buffer.from([0x89, 0x50, 0x4e, 0x47, 0, 0, 0xff]), /not a text file/],
+    [Buffer.from(plain, "utf16le"), /UTF-16 with a byte-order mark/],
     [Buffer.from(plain.replace("schema", "schéma"), "latin1"), /line 2 is not UTF-8/],
     [Buffer.from(`\ufeff${plain}`, "utf16le").toString(), /UTF-16 that was read as UTF-8/],
     [new Uint8Array(sdk.MAX_PROOF_BYTES + 1), /too large, with more than 16 MiB/],

@@ -1,4 +1,4 @@
-// Text files, whichever editor, shell or mail program saved them: UTF-8 or UTF-16, with or without a byte-order mark,
+// Text files, whichever editor, shell or mail program saved them: UTF-8, or UTF-16 with a byte-order mark,
 // and with any line endings. Other encodings are refused, since a wrong guess would silently change names.
 
 import { LayoutError } from "../errors.js";
@@ -7,15 +7,12 @@ import { isBytes, typeName } from "./bytes.js";
 /** @typedef {string | Uint8Array | ArrayBuffer} FileContents */
 
 export const MAX_TEXT_BYTES = 16 << 20;
+const NOT_TEXT = "it is not a text file in UTF-8, or in UTF-16 with a byte-order mark";
 
-/**
- * Without a byte-order mark, the first character is taken for ASCII. Its zero byte then shows the byte order.
- * @param {Uint8Array} bytes
- */
+/** `TextDecoder` removes a byte-order mark, but does not follow it. @param {Uint8Array} bytes */
 function encodingOf([first, second]) {
-  if ((first === 0xff && second === 0xfe) || (first && second === 0)) return "utf-16le";
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second)) return "utf-16be";
-  return "utf-8";
+  if (first === 0xff && second === 0xfe) return "utf-16le";
+  return first === 0xfe && second === 0xff ? "utf-16be" : "utf-8";
 }
 
 /** @param {Uint8Array} bytes */
@@ -26,7 +23,7 @@ function decode(bytes) {
   } catch {
     const fix = "save the file with the encoding UTF-8";
     if (encoding !== "utf-8") throw new LayoutError(`it is damaged UTF-16 text; ${fix}`);
-    if (bytes.includes(0)) throw new LayoutError("it is not a text file");
+    if (bytes.includes(0)) throw new LayoutError(NOT_TEXT);
     const text = new TextDecoder().decode(bytes);
     throw new LayoutError(`line ${lineAt(text, text.indexOf("\ufffd"))} is not UTF-8; ${fix}`);
   }
@@ -56,7 +53,7 @@ export function textFrom(contents, most = MAX_TEXT_BYTES) {
   const text = (typeof given === "string" ? given : decode(given)).replace(/^\ufeff+/, "");
   if (text.includes("\0")) {
     const isMisread = typeof given === "string" && /^\ufffd{0,2}\0?([^\0]\0){4}/.test(text);
-    throw new LayoutError(isMisread ? "it is UTF-16 that was read as UTF-8; pass its bytes" : "it is not a text file");
+    throw new LayoutError(isMisread ? "it is UTF-16 that was read as UTF-8; pass its bytes" : NOT_TEXT);
   }
   if (!/\S/.test(text)) throw new LayoutError("it is empty");
   return text;

@@ -18,7 +18,6 @@ export function savedForms(text) {
     "a byte-order mark": Buffer.from(`\ufeff${text}`),
     "a string with a byte-order mark": `\ufeff${windows}`,
     "UTF-16 as PowerShell writes it": Buffer.from(`\ufeff${windows}`, "utf16le"),
-    "UTF-16 without a mark": Buffer.from(text, "utf16le"),
     "big-endian UTF-16": Buffer.from(`\ufeff${text}`, "utf16le").swap16(),
   };
 }
