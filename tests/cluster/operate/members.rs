@@ -167,7 +167,7 @@ fn c3_proofs_outlast_pruning_a_restart_and_three_changes_of_members() {
     net.succeed(&["testnet", "down"]);
     net.up();
     for file in before.iter().chain(&prove("after")) {
-        assert_eq!(net.json(&["receipt", "verify", file])["valid"], true, "{file}");
+        assert_eq!(net.json(&["receipt", "verify", file, "--expect", "any"])["valid"], true, "{file}");
     }
 }
 

@@ -226,7 +226,7 @@ export class NotCommittedError extends QuorateError {
 function remedy(outcome) {
   const { kind, txid, code } = outcome;
   if ("missingRight" in outcome && outcome.missingRight) return "ask an operator for the right: see `rightsOf`";
-  if (outcome.why.startsWith(NO_BUDGET)) return "ask an operator for a budget: quorate role budget ROLE SIZE";
+  if (kind === "refused" && code === "Q0415") return "ask an operator for a budget: quorate role budget ROLE SIZE";
   if ("isOverBudget" in outcome && outcome.isOverBudget) {
     return "wait until the use has drained, or ask an operator for a larger budget: see `rightsOf`";
   }
