@@ -205,9 +205,10 @@ impl Context {
         let (endpoints, global) = (self.endpoints()?, &self.global);
         // The builder would take the addresses of a testnet for the user's own choice.
         let is_plain = global.endpoint.is_empty() && endpoints.iter().any(|one| one.starts_with("http://"));
-        if is_plain && (global.tls_trust.is_some() || global.tls_identity.is_some()) {
+        if is_plain && global.has_tls_option {
             return Err(ClientError::OnlyPlain.into());
         }
+        let has_endpoints = !endpoints.is_empty();
         let builder = Client::builder().endpoints(endpoints).timeout(global.timeout);
         let mut builder = self.with_tls(builder)?;
         if self.global.follow_members != Follow::Auto {
@@ -222,6 +223,12 @@ impl Context {
             None => {
                 let trust = self.trust()?;
                 let is_private = trust.genesis().registry == RegistryMode::Private;
+                // Certificates in variables serve every ledger of a shell, so they do not overrule a plain genesis.
+                if !has_endpoints && !global.has_tls_option {
+                    let members = trust.genesis().members.iter();
+                    builder =
+                        builder.endpoints(members.map(|one| one.api.as_str()).filter(|api| !api.is_empty()));
+                }
                 builder = builder.genesis(trust);
                 is_private
             }

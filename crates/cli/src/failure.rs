@@ -260,7 +260,7 @@ impl From<ClientError> for Failure {
                 .what("nothing was sent, since it would have travelled in plain")
                 .why(error.to_string())
                 .only_fix("name the gateways that serve TLS: --endpoint https://HOST:PORT")
-                .fix("or leave out --tls-trust and --tls-identity, and unset their variables"),
+                .fix("or leave out --tls-trust and --tls-identity"),
             ClientError::Unreachable(why) if failure.code == ErrorCode::NotReady => {
                 failure.why(why).on_its_way()
             }

@@ -33,6 +33,9 @@ fn certificates_are_never_idle(net: &Net<'_>) {
     let elsewhere = "kv put secret 1 --tls-trust net/ca.pem --genesis copy.toml --key net/keys/client.pem";
     assert!(net.place.fail(&words(elsewhere), 1).to_string().contains("only http:// addresses"));
     net.fail(&words("kv get secret"), 3);
+    // A variable serves every ledger of a shell, such as one that has yet to get TLS.
+    let mut read = net.place.command(&words("kv get secret --genesis copy.toml"));
+    assert_eq!(read.env("QUORATE_TLS_TRUST", "net/ca.pem").output().unwrap().status.code(), Some(3));
 }
 
 fn reading_writes_nothing(net: &Net<'_>) {

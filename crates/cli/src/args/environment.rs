@@ -66,6 +66,7 @@ impl Cli {
         let global = &mut cli.global;
         let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
         global.has_passphrase_option = is_typed("passphrase_file");
+        global.has_tls_option = is_typed("tls_trust") || is_typed("tls_identity");
         global.has_endpoint_option = is_typed("endpoint");
         global.has_genesis_option = is_typed("genesis");
         global.has_timeout_option = is_typed("timeout");

@@ -83,6 +83,9 @@ pub(crate) struct Global {
     /// Whether the passphrase file was given on the command line rather than in the environment.
     #[arg(skip)]
     pub(crate) has_passphrase_option: bool,
+    /// Whether `--tls-trust` or `--tls-identity` is on the command line, and not only in its variable.
+    #[arg(skip)]
+    pub(crate) has_tls_option: bool,
     /// The same for the gateways.
     #[arg(skip)]
     pub(crate) has_endpoint_option: bool,
