@@ -114,15 +114,6 @@ impl Client {
         self.authors().open(opener, &found.value, &Name::key(key), written).await.map(Some)
     }
 
-    /// The same as [`Opener::open`].
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Opener::open`].
-    #[deprecated(note = "this also opens what a revoked key has sealed: use `open`, or `authors().open`")]
-    pub fn unseal(&self, stored: &[u8], name: &Name, keys: &[ReaderKey]) -> Result<Opened, Error> {
-        Ok(Opener::new(self.trust().ledger(), keys).open(stored, name)?)
-    }
-
     /// Proves the sealed value that the transaction of `receipt` has written or read, to anybody who has the
     /// genesis. [`Opener::disclose`] has more options.
     ///
