@@ -10,7 +10,9 @@ use crate::names::{word, words};
 use crate::options::KeyUse;
 use crate::reopen::Ending;
 use crate::runtime::online;
+use axum::http::Uri;
 use futures_util::future::join_all;
+use quorate_api::Tls;
 use quorate_client::{Client, GatewayError, Reason};
 use quorate_types::{ErrorCode, GenesisMember, LedgerId};
 use std::time::Duration;
@@ -111,14 +113,24 @@ async fn check_seen(context: &Context, old: LedgerId, failed: Option<Failure>) -
         .fix("if you know that no old node runs there, add: --assume-stopped"))
 }
 
+/// Whether a server accepts connections where a client would dial `address`.
 async fn is_listening(address: &str) -> bool {
-    let (scheme, rest) = address.split_once("://").unwrap_or(("http", address));
-    let host = rest.split('/').next().unwrap_or(rest);
-    let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    let place = if has_port {
-        host.to_owned()
-    } else {
-        format!("{host}:{}", if scheme == "https" { 443 } else { 80 })
-    };
+    let Ok(url) = Tls::default().url(address).parse::<Uri>() else { return false };
+    let port = url.port_u16().unwrap_or(if url.scheme_str() == Some("https") { 443 } else { 80 });
+    let place = format!("{}:{port}", url.host().unwrap_or_default());
     matches!(tokio::time::timeout(CONNECT_LIMIT, TcpStream::connect(place)).await, Ok(Ok(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_is_found_by_each_form_of_its_address() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let place = server.local_addr().unwrap();
+        for address in [format!(" {place}"), format!("http://{place}/"), format!("https://{place}")] {
+            assert!(online(async { Ok(is_listening(&address).await) }).unwrap(), "{address}");
+        }
+    }
 }
