@@ -9,7 +9,7 @@ use crate::ledger_files::LedgerFiles;
 use crate::options::{Follow, Global, KeyUse, NodeFile};
 use crate::output::Output;
 use crate::text_files;
-use quorate_client::relay::Relay;
+use quorate_client::relay::{Relay, gateways_of, refuse_only_plain};
 use quorate_client::{Builder, Client, ClientError, GatewayError, SessionError, SigningKey, TrustRoot};
 use quorate_crypto::read_passphrase;
 use quorate_node::config::environment;
@@ -202,19 +202,12 @@ impl Context {
 
     /// A builder with the gateways, the TLS settings, the genesis and the key of this command.
     fn builder(&self) -> Result<Builder> {
-        let (endpoints, global) = (self.endpoints()?, &self.global);
-        // The builder would take the addresses of a testnet for the user's own choice.
-        let is_plain = global.endpoint.is_empty() && endpoints.iter().any(|one| one.starts_with("http://"));
-        if is_plain && global.has_tls_option {
-            return Err(ClientError::OnlyPlain.into());
+        let (mut endpoints, global) = (self.endpoints()?, &self.global);
+        let mut builder = self.with_tls(Client::builder().timeout(global.timeout))?;
+        if global.follow_members != Follow::Auto {
+            builder = builder.follow_members(global.follow_members == Follow::Always);
         }
-        let has_endpoints = !endpoints.is_empty();
-        let builder = Client::builder().endpoints(endpoints).timeout(global.timeout);
-        let mut builder = self.with_tls(builder)?;
-        if self.global.follow_members != Follow::Auto {
-            builder = builder.follow_members(self.global.follow_members == Follow::Always);
-        }
-        let is_private = match self.global.genesis.as_deref().and_then(hash) {
+        let is_private = match global.genesis.as_deref().and_then(hash) {
             Some(ledger) => {
                 builder = builder.genesis_hash(ledger);
                 // A private ledger refuses its genesis without a key, which `not_connected` explains.
@@ -223,16 +216,18 @@ impl Context {
             None => {
                 let trust = self.trust()?;
                 let is_private = trust.genesis().registry == RegistryMode::Private;
-                // Certificates in variables serve every ledger of a shell, so they do not overrule a plain genesis.
-                if !has_endpoints && !global.has_tls_option {
-                    let members = trust.genesis().members.iter();
-                    builder =
-                        builder.endpoints(members.map(|one| one.api.as_str()).filter(|api| !api.is_empty()));
+                if endpoints.is_empty() {
+                    endpoints = gateways_of(&trust);
                 }
                 builder = builder.genesis(trust);
                 is_private
             }
         };
+        // Certificates in variables serve every ledger of a shell, so they do not overrule a plain ledger.
+        if global.has_tls_option && global.endpoint.is_empty() {
+            refuse_only_plain(&endpoints)?;
+        }
+        builder = builder.endpoints(endpoints);
         if let Some(key) = self.needed_key(is_private)? {
             builder = self.with_session(builder.signer(key));
         }

@@ -5,7 +5,7 @@ use crate::error::ClientError;
 use crate::failures::{Failures, GatewayError};
 use crate::gateways::{Api, Credentials, Dialer, Gateway, HANDSHAKE_TIMEOUT, Handshake, Known, Pool, Trust};
 use crate::read::{Freshness, read_keys};
-use crate::relay::Relay;
+use crate::relay::{Relay, gateways_of, refuse_only_plain};
 use crate::session::{Session, SessionError, Warn};
 use crate::signing::{LastFailure, QueuedKey};
 use futures_util::StreamExt;
@@ -363,11 +363,9 @@ impl Builder {
         let trust = self.trust_root(&dialer).await?;
         let mut endpoints = self.endpoints.clone();
         if endpoints.is_empty() {
-            endpoints = trust.genesis().members.iter().map(|member| member.api.clone()).collect();
-            endpoints.retain(|api| !api.is_empty());
-            let is_plain = |api: &String| api.starts_with("http://");
-            if self.tls != Tls::default() && !endpoints.is_empty() && endpoints.iter().all(is_plain) {
-                return Err(ClientError::OnlyPlain);
+            endpoints = gateways_of(&trust);
+            if self.tls != Tls::default() {
+                refuse_only_plain(&endpoints)?;
             }
         }
         if endpoints.is_empty() {

@@ -27,6 +27,23 @@ const MAX_HANDOVERS_BYTES: usize = 4 * 1024 * 1024;
 /// How much of a gateway's error message is kept.
 const MAX_MESSAGE_CHARS: usize = 1_000;
 
+/// The addresses of the gateways that the genesis of `trust` lists.
+pub fn gateways_of(trust: &TrustRoot) -> Vec<String> {
+    trust.genesis().members.iter().map(|member| member.api.clone()).filter(|api| !api.is_empty()).collect()
+}
+
+/// Checks addresses that the user has not named, for a client that was given certificates. Some may be
+/// plain, as they are while a ledger adds TLS node by node.
+///
+/// # Errors
+/// If all are plain.
+pub fn refuse_only_plain(addresses: &[String]) -> Result<(), ClientError> {
+    match !addresses.is_empty() && addresses.iter().all(|address| address.starts_with("http://")) {
+        true => Err(ClientError::OnlyPlain),
+        false => Ok(()),
+    }
+}
+
 /// What the calls to all gateways of a ledger share. Create it with [`crate::Builder::relay`].
 #[derive(Debug)]
 pub struct Relay {
