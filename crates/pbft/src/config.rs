@@ -59,6 +59,10 @@ pub struct Tuning {
     pub order_least: Duration,
     /// How many bytes a replica may send in answer to one STATUS (R1).
     pub repair_bytes: usize,
+    /// Whether this replica passes each of its views on to the next member (V16).
+    pub declines_to_lead: bool,
+    /// Replaces the length of a term (V15), so that a short simulation has several. All members need the same.
+    pub term: Option<Duration>,
 }
 
 impl Default for Tuning {
@@ -76,6 +80,8 @@ impl Default for Tuning {
             gather_most: Duration::from_millis(50),
             order_least: Duration::from_millis(250),
             repair_bytes: 4 * 1024 * 1024,
+            declines_to_lead: false,
+            term: None,
         }
     }
 }

@@ -44,7 +44,8 @@
 //! 1. When a replica suspects the view: [`suspect`](Replica::suspect) tells all members in a
 //!    STATUS. A replica suspects the view if a request waits too long, or if too few members can
 //!    vote in the view. It also does so if the primary is silent, is slow or misbehaves. Whatever
-//!    those rules miss, [`judge_service`](Replica::judge_service) notices.
+//!    those rules miss, [`judge_service`](Replica::judge_service) notices. And every view ends after
+//!    its term ([`watch_term`](Replica::watch_term)).
 //! 2. When `n − q + 1` members suspect the view or have left it, or when the primary leaves it:
 //!    [`start_view_change`](Replica::start_view_change) stops voting and broadcasts VIEW-CHANGE
 //!    with all prepared certificates above the stable checkpoint.
@@ -66,7 +67,7 @@
 //!   records durable before it returns the COMMIT.
 //! - **What ends a view:** either `n − q + 1` members suspect it or have left it, or its primary
 //!   leaves it. [`consider_view_change`](Replica::consider_view_change) checks these conditions
-//!   after every input. A primary leaves its view after a
+//!   after every input. A primary leaves its view after its term, and after a
 //!   restart ([`complete_handshake`](Replica::complete_handshake)). A valid NEW-VIEW for a higher
 //!   view also ends the current one ([`on_new_view`](Replica::on_new_view)).
 //! - **Who signs votes:** only [`SafetyRules::sign`](safety_rules::SafetyRules::sign). It panics

@@ -119,6 +119,10 @@ pub enum Report {
     SuspicionWithdrawn {
         view: View,
     },
+    /// V15: the primary has stayed beyond its term, so this replica suspects the view.
+    TermOverdue {
+        view: View,
+    },
     /// K2: this replica has a new local checkpoint.
     LocalCheckpoint {
         seq: Seq,
@@ -190,6 +194,17 @@ pub enum ViewChangeReason {
     Abdication,
     /// V6: no NEW-VIEW came in time.
     Timeout,
+    /// V15: the primary has served its term.
+    Term,
+    /// V16: the primary is absent, or declines to lead.
+    Skipped,
+}
+
+impl ViewChangeReason {
+    /// Whether the rotation of primaries has caused the view change, and no fault of the view.
+    pub fn is_planned(self) -> bool {
+        matches!(self, Self::Term | Self::Skipped)
+    }
 }
 
 /// The write-ahead log of a replica. `quorate-storage` implements it on files, and tests implement

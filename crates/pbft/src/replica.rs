@@ -20,8 +20,9 @@ use crate::recovery::turns::Turns;
 use crate::safety_rules::SafetyRules;
 use crate::timers::{Timer, Timers};
 use crate::verdict::{Evidence, Ignored, Verdict};
-use crate::view::left_behind::LeftBehind;
+use crate::view::presence::Presence;
 use crate::view::service::Service;
+use crate::view::term::Term;
 use crate::view::turnaround::Turnaround;
 use crate::view::view_state::ViewState;
 use quorate_crypto::{CheckedMessage, Signer, Verified};
@@ -64,7 +65,10 @@ pub struct Replica<S> {
     pub(crate) copies: Copies,
     pub(crate) turns: Turns,
     pub(crate) arrivals: Arrivals,
-    pub(crate) left_behind: LeftBehind,
+    pub(crate) term: Term,
+    pub(crate) presence: Presence,
+    /// The last executed block when this replica last declined to lead (V16).
+    pub(crate) declined: Option<Seq>,
     pub(crate) service: Service,
     pub(crate) peers: Peers,
     pub(crate) handshake: StartupHandshake,
@@ -115,7 +119,7 @@ impl<S: Signer> Replica<S> {
     pub fn start(config: Config, signer: S, recovered: Recovered, now: Now, out: &mut Outbox) -> Self {
         let member = config.members.get(config.me).expect("`config.me` must be a member");
         assert_eq!(member.vote, signer.public_key(), "the signer must have the member's vote key");
-        let mut replica = Self::blank(config, signer);
+        let mut replica = Self::blank(config, signer, now.monotonic);
         replica.recover(recovered, now, out);
         replica.check_invariants();
         replica
@@ -132,7 +136,7 @@ impl<S: Signer> Replica<S> {
         self.pool.senders()
     }
 
-    fn blank(config: Config, signer: S) -> Self {
+    fn blank(config: Config, signer: S, now: Monotonic) -> Self {
         let epoch = config.members.epoch();
         let timeout = config.parameters.view_timeout();
         Self {
@@ -155,7 +159,9 @@ impl<S: Signer> Replica<S> {
             copies: Copies::default(),
             turns: Turns::default(),
             arrivals: Arrivals::default(),
-            left_behind: LeftBehind::default(),
+            term: Term::default(),
+            presence: Presence::new(config.members.count(), now),
+            declined: None,
             service: Service::default(),
             peers: Peers::default(),
             handshake: StartupHandshake::new(config.nonce),
@@ -220,6 +226,12 @@ impl<S: Signer> Replica<S> {
             return Verdict::Ignored(Ignored::WrongSender);
         }
         self.hear_primary(Some(now.monotonic));
+        let signer = match &message {
+            CheckedMessage::Vote(signed) => Some(signed.signer),
+            CheckedMessage::ViewChange(view_change) => Some(view_change.statement.signer),
+            _ => None,
+        };
+        self.presence.note_message(from, signer == Some(from), now.monotonic);
         // Take nothing from such a message: its record would hide the loss from the next start.
         if self.finds_lost_votes(&message, out) {
             return Verdict::Ignored(Ignored::TooFarAhead);
@@ -274,7 +286,7 @@ impl<S: Signer> Replica<S> {
                 Timer::Fetch => self.on_fetch_timer(now, out),
                 Timer::Gather => self.on_gather_timer(now),
                 // `settle` compares these deadlines with the time after every input.
-                Timer::Pair | Timer::Order => {}
+                Timer::Pair | Timer::Order | Timer::Term => {}
             }
         }
         Verdict::Accepted
@@ -284,6 +296,7 @@ impl<S: Signer> Replica<S> {
     /// execution, checkpoints, proposals and timers.
     fn settle(&mut self, now: Now, out: &mut Outbox) {
         self.settle_pair(now, out);
+        self.watch_term(now.monotonic, out);
         self.consider_view_change(now, out);
         let moved = std::mem::take(&mut self.window_moved);
         if moved {
@@ -366,6 +379,7 @@ impl<S: Signer> Replica<S> {
             pool_bytes: self.pool.bytes(),
             waiting: self.pool.len() > 0 || self.progress.committed() < self.highest_proposed(),
             suspicion: self.suspicion(),
+            is_term_overdue: self.term_is_overdue(),
             bad_service: self.lasting_bad_service(),
             doubted: self
                 .peers

@@ -33,10 +33,12 @@ pub(crate) enum Timer {
     Supply,
     /// A member of a pair has waited long enough for the other (P3, P4, P5).
     Pair,
+    /// The view's term is over (V15), or its primary is absent (V16).
+    Term,
 }
 
 impl Timer {
-    const ALL: [Timer; 11] = [
+    const ALL: [Timer; 12] = [
         Self::Request,
         Self::NewView,
         Self::Status,
@@ -48,6 +50,7 @@ impl Timer {
         Self::Order,
         Self::Supply,
         Self::Pair,
+        Self::Term,
     ];
 }
 

@@ -9,6 +9,7 @@ use crate::cluster::DiskFault;
 use crate::link::LinkFaults;
 use crate::random::Random;
 use quorate_types::{Parameters, ReplicaId};
+use std::time::Duration;
 
 /// Byzantine behaviour 37 signs with a key that has been replaced, so it is enabled only in runs
 /// that rotate keys.
@@ -93,6 +94,10 @@ pub struct Draw {
     /// The batching threshold (N1). While a block is in flight, the primary proposes a further
     /// block only if at least this many requests are waiting.
     pub gather_requests: usize,
+    /// A term that is short enough for the run to have several (V15).
+    pub term: Option<Duration>,
+    /// The members that decline to lead (V16).
+    pub decliners: Vec<ReplicaId>,
     /// For each member, how many old blocks it keeps, counting back from the height of its last
     /// saved state. `None` keeps all blocks. A lagging replica that needs pruned blocks must use
     /// state transfer (section T of docs/internals/protocol.md).
@@ -117,6 +122,18 @@ pub struct Draw {
 
 fn gather_requests(seed: u64) -> usize {
     Random::new(seed ^ 0x6A_7E12).pick(&[0, 0, 1, 4, 32])
+}
+
+/// A term must outlast a view change and a commit on the healed links.
+fn term(seed: u64, healed_delay: u64) -> Option<Duration> {
+    let is_short = Random::new(seed ^ 0x07E2_3150).permille(200);
+    is_short.then(|| Duration::from_micros((30 * healed_delay).max(1_500_000)))
+}
+
+fn decliners(seed: u64, n: u16) -> Vec<ReplicaId> {
+    let mut random = Random::new(seed ^ 0xDEC1_1AE5);
+    let share = if random.permille(50) { random.pick(&[300, 1_000]) } else { 0 };
+    ReplicaId::all(n).filter(|_| random.permille(share)).collect()
 }
 
 fn retain_blocks(seed: u64, n: u16) -> Vec<Option<u64>> {
@@ -243,6 +260,7 @@ impl Draw {
                 gather_requests: gather_requests(seed),
                 retain_blocks: retain_blocks(seed, n),
                 access_changes: access_changes(seed, true),
+                term: term(seed, 1_000),
                 ..Self::calm(random, n)
             };
         }
@@ -285,12 +303,15 @@ impl Draw {
             repair_bytes: random.pick(&[2_000, 20_000, 4 << 20, 4 << 20]),
             gather_requests: gather_requests(seed),
             retain_blocks: retain_blocks(seed, n),
+            term: None,
+            decliners: decliners(seed, n),
             load_while_healing: random.permille(300),
             calm: false,
         };
         if random.permille(200) {
             draw.healed_delay = draw.slow_but_timely(random);
         }
+        draw.term = term(seed, draw.healed_delay);
         draw
     }
 
@@ -348,6 +369,8 @@ impl Draw {
             too_many_liars: false,
             repair_bytes: 4 << 20,
             gather_requests: 0,
+            term: None,
+            decliners: Vec::new(),
             retain_blocks: vec![None; members],
             load_while_healing: false,
             calm: true,

@@ -503,6 +503,7 @@ fn report_text(report: &Report) -> Option<String> {
             format!("suspects the primary ({suspicion:?})")
         }
         Report::Suspects { suspicion, .. } => format!("suspects the view ({suspicion:?})"),
+        Report::TermOverdue { .. } => "finds the term overdue".to_owned(),
         Report::SuspicionWithdrawn { .. } => "suspects no more".to_owned(),
         Report::LocalCheckpoint { seq } => format!("has local checkpoint {seq}"),
         Report::CatchingUp { from, to } => format!("catches up from {from} to {to}"),

@@ -102,7 +102,7 @@ impl<'d> Run<'d> {
             self.liveness(watch)?;
         }
         let report = self.count();
-        match progress::calm(self.draw.has_faults(), report.view_changes) {
+        match progress::calm(self.draw.has_faults(), &self.cluster.reports) {
             Ok(()) => Ok(report),
             Err(violation) => Err(self.failure(violation)),
         }
@@ -122,6 +122,7 @@ impl<'d> Run<'d> {
         }
         cluster.set_repair_bytes(draw.repair_bytes);
         cluster.set_gather_requests(draw.gather_requests);
+        cluster.set_rotation(draw.term, &draw.decliners);
         for (member, blocks) in ReplicaId::all(draw.n).zip(&draw.retain_blocks) {
             if let Some(blocks) = blocks {
                 cluster.set_retain_blocks(member, *blocks);
@@ -511,7 +512,7 @@ impl<'d> Run<'d> {
     /// member must resume voting within `bound` after it stopped. And within `ROUNDS * bound`,
     /// there must be a moment at which all of them are voting.
     fn all_vote(&mut self, watch: Watcher<'_>, slowest_clock: u64) -> Result<(), Box<Failure>> {
-        let bound = progress::bound_of_votes(&self.draw.parameters, slowest_clock);
+        let bound = progress::bound_of_votes(&self.draw.parameters, self.draw.term, slowest_clock);
         const ROUNDS: u128 = 4;
         let steps = bound.as_millis() / STEP.as_millis();
         let mut absent_since = std::collections::BTreeMap::new();

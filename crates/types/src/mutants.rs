@@ -157,6 +157,8 @@ mutants! {
     ForgetLostRequests "m121" "a late request that expires takes its clock along"
     IgnoreBlockTime "m122" "old block times are no bad service"
     KeepLateRequests "m123" "a backup does not plead with late requests"
+    LeadForEver "m124" "a view has no term"
+    AwaitAbsentPrimary "m125" "a replica waits a whole timeout for a primary that is absent"
 }
 
 #[cfg(feature = "mutants")]

@@ -100,10 +100,10 @@ pub enum Suspicion {
     /// already have voted. Without this replica's PREPAREs, the view may lack a quorum (D7).
     Abstention,
     /// A request has waited several times as long as a commit usually takes, and the primary has
-    /// still not proposed it (V12). Or the view has served badly for too long (V14).
+    /// still not proposed it (V12). Or the view has served badly for too long (V14), or has outlasted its term (V15).
     Slow,
     /// Another member has already moved to the next view, so its vote is missing in the current
-    /// view. The replica wants to join that member in the next view (V13).
+    /// view. The replica has suspected the view before, and wants to join that member (V13).
     LeftBehind,
 }
 

@@ -21,5 +21,7 @@ pub(crate) fn reason_name(reason: ViewChangeReason) -> &'static str {
         ViewChangeReason::Joined => "peer",
         ViewChangeReason::Abdication => "abdication",
         ViewChangeReason::Timeout => "timeout",
+        ViewChangeReason::Term => "term",
+        ViewChangeReason::Skipped => "skipped",
     }
 }

@@ -63,6 +63,9 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
                 "view {view}: this replica asks the others to replace the primary, {primary}"
             );
         }
+        Report::TermOverdue { view } => {
+            tracing::info!(event = "term_overdue", %view, "view {view}: the primary's term is over, so this replica asks for the next");
+        }
         Report::SuspicionWithdrawn { view } => {
             tracing::info!(event = "suspicion_withdrawn", %view, "view {view}: this replica no longer asks for a view change");
         }

@@ -39,6 +39,8 @@ pub struct ReplicaStatus {
     /// that is not committed yet.
     pub waiting: bool,
     pub suspicion: Option<Suspicion>,
+    /// Whether this backup suspects the view because its term is over, which is no fault (V15).
+    pub is_term_overdue: bool,
     /// What is wrong with the view's service, if that has lasted for half of what ends a view (V14).
     pub bad_service: Option<BadService>,
     /// Whether another member suspects the primary of this view.

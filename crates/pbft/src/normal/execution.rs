@@ -22,6 +22,7 @@ impl<S: Signer> Replica<S> {
         self.progress.execute(seq, time);
         self.headers.insert(seq, header_hash);
         self.judge_time(now, seq, time);
+        self.presence.note_block(now.monotonic);
         self.apply_pending_work(pending_work, out);
         self.batch_timer.note_executed(self.pool.count_under_way());
         if let Some(batch) = self.pool.batch_of(seq) {

@@ -206,7 +206,6 @@ impl<S: Signer> Replica<S> {
             return self.on_status_of_other_epoch(now, from, &status, out);
         }
         self.peers.status.insert(from, status.clone());
-        self.note_left_behind(now, from, &status, out);
         // Repair needs commit certificates, which a restart loses (N7), or votes in an active view.
         let is_stalled = now.monotonic.since(self.last_change.1) >= self.config.tuning.status_idle
             && !self.is_coming(self.progress.committed().next());

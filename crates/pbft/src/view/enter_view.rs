@@ -21,7 +21,7 @@ impl<S: Signer> Replica<S> {
     /// V7: sends NEW-VIEW if this replica is the new primary and is ready. It needs q VIEW-CHANGEs
     /// for exactly the new view, and every batch that it must re-propose.
     pub(crate) fn try_new_view(&mut self, now: Now, out: &mut Outbox) {
-        if self.view.is_active() || !self.is_primary() || !self.can_vote() {
+        if self.view.is_active() || !self.is_primary() || !self.can_vote() || self.declines() {
             return;
         }
         let latest = self.view.view_changes().values();
@@ -188,6 +188,7 @@ impl<S: Signer> Replica<S> {
         let has_suspected = self.suspicion().is_some();
         self.view.enter(new_view.clone());
         self.service.begin_view();
+        self.term.begin();
         self.timers.cancel(Timer::NewView);
         // V7: write the re-proposed batches to the log first, and the NEW-VIEW after them. A crash
         // may cut off the last records, and the log must never contain a NEW-VIEW without its

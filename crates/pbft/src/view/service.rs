@@ -64,12 +64,12 @@ impl Service {
 }
 
 /// U. Two correct clocks may differ by half of it.
-fn unit(parameters: &Parameters) -> Duration {
+pub(super) fn unit(parameters: &Parameters) -> Duration {
     parameters.view_timeout().max(Duration::from_millis(2 * parameters.max_clock_skew_ms))
 }
 
 /// B. It outlasts a view change at the longest timeout.
-fn patience(parameters: &Parameters) -> Duration {
+pub(super) fn patience(parameters: &Parameters) -> Duration {
     (unit(parameters) * PATIENCE).max(parameters.view_timeout_max() * 5 / 2)
 }
 
@@ -80,7 +80,7 @@ impl<S: Signer> Replica<S> {
 
     /// Why this replica suspects its view, by this rule or another (V1).
     pub(crate) fn suspicion(&self) -> Option<Suspicion> {
-        self.view.suspicion().or(self.service.suspects.then_some(Suspicion::Slow))
+        self.view.suspicion().or((self.service.suspects || self.term_is_overdue()).then_some(Suspicion::Slow))
     }
 
     /// Whether the debt is half of what ends a view.
@@ -180,6 +180,9 @@ impl<S: Signer> Replica<S> {
         service.deadline = changes.into_iter().flatten().filter(|change| *change > at).min();
 
         let suspects = (service.debt >= patience || is_past(too_late)) && !mutant(Mutant::TolerateBadService);
+        if suspects {
+            self.view.note_suspected();
+        }
         if std::mem::replace(&mut service.suspects, suspects) != suspects && self.view.suspicion().is_none() {
             let view = self.view.number();
             out.report(match suspects {

@@ -33,8 +33,18 @@ impl<S: Signer> Replica<S> {
 
     pub(super) fn begin_suspicion(&mut self, suspicion: Suspicion, out: &mut Outbox) {
         self.view.suspect(suspicion);
+        self.view.break_streak();
         out.report(Report::Suspects { view: self.view.number(), suspicion });
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+    }
+
+    /// V13: a member that waits in the next view may have counted a suspicion that this replica has withdrawn
+    /// since. So this replica renews it. Faulty members gain nothing: they could have used it while it lasted.
+    pub(super) fn renew_suspicion(&mut self, out: &mut Outbox) {
+        if self.view.was_suspected() && self.view.suspicion().is_none() && self.member_waits() {
+            hit("a view is suspected for a member that was left behind");
+            self.suspect(Suspicion::LeftBehind, out);
+        }
     }
 
     /// Whether this replica suspects that the primary is faulty. A replica may also want to leave
@@ -54,7 +64,7 @@ impl<S: Signer> Replica<S> {
             Suspicion::Abstention => self.is_abstaining(),
             Suspicion::Silence | Suspicion::BadTime => false,
             Suspicion::RequestTimeout | Suspicion::Slow => self.turnaround.overdue.is_some(),
-            Suspicion::LeftBehind => self.anyone_is_left_behind(),
+            Suspicion::LeftBehind => self.member_waits(),
         };
         if self.view.suspicion().is_some_and(|suspicion| !lasts(suspicion)) {
             self.view.withdraw_suspicion();

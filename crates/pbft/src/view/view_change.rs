@@ -20,12 +20,24 @@ impl<S: Signer> Replica<S> {
         if !self.can_vote() || self.role.is_pair() {
             return;
         }
+        self.renew_suspicion(out);
+        self.await_new_view(now, out);
         while let Some((to, reason)) = self.view_to_start().filter(|_| self.can_vote()) {
-            self.start_view_change(now, to, reason, out);
+            self.start_view_change(now, to, self.planned_reason().unwrap_or(reason), out);
+            self.await_new_view(now, out);
         }
         #[cfg(feature = "mutants")]
         self.rebuild_view_change(out);
-        self.update_new_view_timer(now);
+    }
+
+    /// V15, V16: why the present view ends, if nothing is wrong with it.
+    fn planned_reason(&self) -> Option<ViewChangeReason> {
+        let is_awaited = !self.view.is_active() && self.view.suspicion() != Some(Suspicion::RequestTimeout);
+        if self.declines() || (is_awaited && self.skips_at().is_some()) {
+            return Some(ViewChangeReason::Skipped);
+        }
+        let is_served = self.view.is_active() && self.term.is_nearly_over(&self.config);
+        (is_served && !self.doubts_primary() && !self.service.suspects).then_some(ViewChangeReason::Term)
     }
 
     /// The view to which this replica must change now, if any, and why.
@@ -36,8 +48,10 @@ impl<S: Signer> Replica<S> {
         }
         let (next, is_active) = (self.view.number().next(), self.view.is_active());
         let by_primary = self.view.view_changes().get(&self.primary());
-        if is_active && !self.is_primary() && by_primary.is_some_and(|view_change| view_change.view() == next)
-        {
+        let has_left = !self.is_primary() && by_primary.is_some_and(|view_change| view_change.view() == next);
+        // A member that waits alone must stay where the others will meet it.
+        let declines = self.declines() && (is_active || self.quorum_has_left());
+        if (is_active && has_left) || self.has_served() || declines {
             return Some((next, ViewChangeReason::Abdication));
         }
         let reason = if is_active { ViewChangeReason::Suspicion } else { ViewChangeReason::Timeout };
@@ -95,7 +109,16 @@ impl<S: Signer> Replica<S> {
         match reason {
             ViewChangeReason::Joined => hit("a view change is joined"),
             ViewChangeReason::Abdication if self.is_primary() => hit("a primary abdicates"),
+            ViewChangeReason::Term => hit("a term ends"),
             _ => {}
+        }
+        if self.declines() {
+            hit("a member declines to lead");
+            self.declined = Some(self.progress.executed());
+        }
+        // V6: a term on a quiet ledger has too few blocks to halve the timeout.
+        if !reason.is_planned() {
+            self.view.break_streak();
         }
         if self.view.suspicion() == Some(Suspicion::Slow) {
             self.turnaround.double_limit();
@@ -174,18 +197,24 @@ impl<S: Signer> Replica<S> {
 
     /// V6: starts the new-view timer once q members, this one included, have sent VIEW-CHANGEs for
     /// this view or a higher one (F10).
-    fn update_new_view_timer(&mut self, now: Now) {
+    fn await_new_view(&mut self, now: Now, out: &mut Outbox) {
         if self.view.is_active() {
-            self.timers.cancel(Timer::NewView);
+            return self.timers.cancel(Timer::NewView);
+        }
+        if self.view.suspicion().is_some()
+            || !(self.quorum_has_left() || mutant(Mutant::TimeNewViewWithoutQuorum))
+        {
             return;
         }
-        let arrived = self.view_changes_for_pending();
-        if (usize::from(arrived) >= self.quorums().strong() || mutant(Mutant::TimeNewViewWithoutQuorum))
-            && !self.timers.is_set(Timer::NewView)
-            && self.view.suspicion().is_none()
-        {
+        if !self.timers.is_set(Timer::NewView) {
             self.timers.set(Timer::NewView, now.monotonic.plus(self.view.timeout()));
+            self.presence.await_new_view(now.monotonic);
         }
+        self.skip_absent_primary(now.monotonic, out);
+    }
+
+    fn quorum_has_left(&self) -> bool {
+        usize::from(self.view_changes_for_pending()) >= self.quorums().strong()
     }
 
     /// How many members have sent VIEW-CHANGEs for this view or a higher one.

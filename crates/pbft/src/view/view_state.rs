@@ -15,6 +15,7 @@ pub(crate) struct ViewState {
     progress_streak: u64,
     timed_out: bool,
     suspicion: Option<Suspicion>,
+    was_suspected: bool,
     request_timer_for: Option<RequestTimer>,
     view_changes: BTreeMap<ReplicaId, Arc<ViewChange>>,
     own_view_change: Option<Arc<ViewChange>>,
@@ -55,6 +56,7 @@ impl ViewState {
             progress_streak: 0,
             timed_out: false,
             suspicion: None,
+            was_suspected: false,
             request_timer_for: None,
             view_changes: BTreeMap::new(),
             own_view_change: None,
@@ -114,8 +116,7 @@ impl ViewState {
     /// V2: leaves the current view and waits for the NEW-VIEW that starts view `to`.
     pub(crate) fn leave_for(&mut self, to: View) {
         (self.number, self.active) = (to, false);
-        self.suspicion = None;
-        self.progress_streak = 0;
+        (self.suspicion, self.was_suspected) = (None, false);
         self.pending_new_view.take_if(|pending| pending.view() < to);
         self.missing_batches.clear();
     }
@@ -123,7 +124,7 @@ impl ViewState {
     /// V8: enters the view that `new_view` opens.
     pub(crate) fn enter(&mut self, new_view: Arc<NewView>) {
         (self.number, self.active) = (new_view.view(), true);
-        self.suspicion = None;
+        (self.suspicion, self.was_suspected) = (None, false);
         self.pending_new_view = None;
         self.missing_batches.clear();
         self.new_view = Some(new_view);
@@ -169,11 +170,19 @@ impl ViewState {
         self.missing_batches.retain(|seq, _| *seq > checkpoint);
     }
 
-    /// V1: records that this replica suspects the view. Also resets `progress_streak`, so the
-    /// replica needs a new run of progress before it halves its timeout (V6).
+    /// V1: records that this replica suspects the view.
     pub(crate) fn suspect(&mut self, suspicion: Suspicion) {
         self.suspicion = Some(suspicion);
-        self.progress_streak = 0;
+        self.note_suspected();
+    }
+
+    pub(crate) fn note_suspected(&mut self) {
+        self.was_suspected = true;
+    }
+
+    /// V13: whether this replica has told its peers of a suspicion since it entered the view.
+    pub(crate) fn was_suspected(&self) -> bool {
+        self.active && self.was_suspected
     }
 
     /// V1: stops suspecting the view, because the cause of the suspicion is gone.
@@ -181,8 +190,7 @@ impl ViewState {
         self.suspicion = None;
     }
 
-    /// V6: called when a block is executed while this replica suspects the primary.
-    /// Restarts the count that [`Self::extend_streak`] uses to decide when to halve the timeout.
+    /// V6: restarts the count that [`Self::extend_streak`] uses to decide when to halve the timeout.
     pub(crate) fn break_streak(&mut self) {
         self.progress_streak = 0;
     }

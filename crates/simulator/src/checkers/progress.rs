@@ -1,9 +1,10 @@
 //! Properties L1 to L4: the cluster makes progress while a quorum is running and connected. All
 //! waiting transactions are answered, all replicas reach the same height within the time limit of
-//! clause V6, and membership changes take effect. A run without faults has no view change.
+//! clause V6, and membership changes take effect. A run without faults has only planned view changes.
 
 use super::Violation;
-use quorate_types::{Parameters, Quorums};
+use quorate_pbft::Report;
+use quorate_types::{Parameters, Quorums, ReplicaId};
 use std::time::Duration;
 
 /// V6: the time within which every waiting transaction must have an outcome. Up to `n − q`
@@ -50,12 +51,16 @@ pub(crate) fn kept_waiting(bound: Duration, position: &str) -> Violation {
     Violation { property: "L4 changes take effect", what }
 }
 
-/// V13: how soon a replica must vote again after it alone has moved to the next view. The bound is
-/// four times the maximum view timeout, measured on the slowest clock. The other members may take
-/// one timeout before they decide to follow the replica, and another to change views. The remaining
-/// two timeouts are a margin.
-pub(crate) fn bound_of_votes(parameters: &Parameters, slowest_clock: u64) -> Duration {
-    Duration::from_millis(4 * parameters.view_timeout_max_ms * 1_000 / slowest_clock.max(1))
+/// V13: how soon a replica must vote again after it alone has moved to the next view. That takes the others a term
+/// and two units (V15), and a view change, for which four of the longest timeouts are allowed.
+pub(crate) fn bound_of_votes(
+    parameters: &Parameters,
+    term: Option<Duration>,
+    slowest_clock: u64,
+) -> Duration {
+    let unit = parameters.view_timeout().max(Duration::from_millis(2 * parameters.max_clock_skew_ms));
+    let term = term.unwrap_or((120 * unit).max(15 * parameters.view_timeout_max()));
+    (term + 2 * unit + 4 * parameters.view_timeout_max()).mul_f64(1_000.0 / slowest_clock.max(1) as f64)
 }
 
 /// The violation to report when a replica still does not vote after the faults have stopped.
@@ -64,11 +69,14 @@ pub(crate) fn left_out(bound: Duration, position: &str) -> Violation {
     Violation { property: "L2 everyone votes again", what }
 }
 
-/// Checks that a run without faults had no view change.
-pub(crate) fn calm(faults: bool, view_changes: u64) -> Result<(), Violation> {
-    if faults || view_changes == 0 {
-        return Ok(());
+/// Checks that a run without faults had only planned view changes.
+pub(crate) fn calm(faults: bool, reports: &[(ReplicaId, Report)]) -> Result<(), Violation> {
+    let is_unplanned = |(_, report): &&(ReplicaId, Report)| matches!(report, Report::ViewChangeStarted { reason, .. } if !reason.is_planned());
+    match reports.iter().find(is_unplanned).filter(|_| !faults) {
+        None => Ok(()),
+        Some((member, report)) => {
+            let what = format!("{member}: {report:?} in a run without faults");
+            Err(Violation { property: "L3 no needless view change", what })
+        }
     }
-    let what = format!("{view_changes} view changes in a run without faults");
-    Err(Violation { property: "L3 no needless view change", what })
 }

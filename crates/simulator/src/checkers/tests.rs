@@ -11,7 +11,7 @@ use crate::replica::EPOCH_MS;
 use quorate_crypto::HashedBatch;
 use quorate_engine::CertifiedOutcome;
 use quorate_ledger::Machine;
-use quorate_pbft::TwoResults;
+use quorate_pbft::{Report, TwoResults, ViewChangeReason};
 use quorate_types::{
     Batch, CertificateKind, CheckpointProof, Digest, Epoch, Governance, LedgerTime, MemberSet, Operation,
     Operations, PreparedCertificate, PublicKey, Statement, View, ViewChange,
@@ -401,9 +401,11 @@ fn l1_l2_transactions_and_replicas_that_lag() {
 
 #[test]
 fn l3_a_needless_view_change() {
-    assert!(progress::calm(true, 5).is_ok());
-    assert!(progress::calm(false, 0).is_ok());
-    assert_eq!(progress::calm(false, 1).unwrap_err().property, "L3 no needless view change");
+    let left = |reason| [(ONE, Report::ViewChangeStarted { view: View::new(1), reason })];
+    assert!(progress::calm(true, &left(ViewChangeReason::Joined)).is_ok());
+    assert!(progress::calm(false, &left(ViewChangeReason::Term)).is_ok());
+    let needless = progress::calm(false, &left(ViewChangeReason::Abdication));
+    assert_eq!(needless.unwrap_err().property, "L3 no needless view change");
 }
 
 #[test]

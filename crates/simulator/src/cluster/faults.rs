@@ -121,6 +121,13 @@ impl Cluster {
         process.machine.corrupt(key)
     }
 
+    /// Sets the length of a term (V15), and who declines to lead (V16). Call this while all members are down.
+    pub fn set_rotation(&mut self, term: Option<std::time::Duration>, decliners: &[ReplicaId]) {
+        for (member, node) in (0..).map(ReplicaId::new).zip(&mut self.nodes) {
+            (node.tuning.term, node.tuning.declines_to_lead) = (term, decliners.contains(&member));
+        }
+    }
+
     /// Sets the batching threshold (N1). While a block is in flight, the primary proposes a further
     /// block only if at least `requests` requests are waiting. Call this while all members are
     /// down, because a member reads the setting only when it starts.

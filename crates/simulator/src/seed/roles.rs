@@ -91,7 +91,7 @@ impl Run<'_> {
         self.safety(watch)?;
         self.liveness(watch)?;
         let mut report = self.count();
-        progress::calm(self.draw.has_faults(), report.view_changes)
+        progress::calm(self.draw.has_faults(), &self.cluster.reports)
             .map_err(|violation| self.failure(violation))?;
         let mut events = self.cluster.reports.iter().map(|(_, event)| event);
         let others = [

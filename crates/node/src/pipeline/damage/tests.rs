@@ -23,6 +23,7 @@ fn voting() -> ReplicaStatus {
         pool_bytes: 0,
         waiting: false,
         suspicion: None,
+        is_term_overdue: false,
         bad_service: None,
         doubted: false,
         view_timeout_ms: 1_000,

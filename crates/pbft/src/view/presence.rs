@@ -1,0 +1,65 @@
+//! V16: recognises a member that will not begin its view, so that the others need not wait for it in each round.
+
+use quorate_types::{Monotonic, ReplicaId};
+use std::time::Duration;
+
+/// A running member sends a STATUS every second, and votes on every block.
+const LEAST_ABSENCE: Duration = Duration::from_secs(3);
+/// What a member needs beside a round trip to join a view change: a sync of its log.
+const SYNC_TIME: Duration = Duration::from_millis(10);
+
+#[derive(Clone, Copy, Debug)]
+struct Signs {
+    /// The member's last message.
+    heard: Monotonic,
+    /// When this replica executed the first block since the member's last statement. Without blocks, a member has
+    /// nothing to sign.
+    missed: Option<Monotonic>,
+}
+
+/// The signs of life of each member.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Presence {
+    members: Vec<Signs>,
+    /// Since when this replica has held a quorum's VIEW-CHANGEs.
+    awaited: Monotonic,
+}
+
+crate::measured::alike!(Presence);
+
+impl Presence {
+    pub(crate) fn new(members: u16, now: Monotonic) -> Self {
+        Self { members: vec![Signs { heard: now, missed: None }; usize::from(members)], awaited: now }
+    }
+
+    /// Notes a message from `peer`, and whether it `is_signed` by that peer.
+    pub(crate) fn note_message(&mut self, peer: ReplicaId, is_signed: bool, now: Monotonic) {
+        let signs = &mut self.members[peer.index()];
+        *signs = Signs { heard: now, missed: signs.missed.filter(|_| !is_signed) };
+    }
+
+    pub(crate) fn note_block(&mut self, now: Monotonic) {
+        self.members.iter_mut().for_each(|signs| _ = signs.missed.get_or_insert(now));
+    }
+
+    pub(crate) fn await_new_view(&mut self, now: Monotonic) {
+        self.awaited = now;
+    }
+
+    /// When to give up on the NEW-VIEW of `primary`, if that member is absent.
+    pub(crate) fn skips_at(
+        &self,
+        primary: ReplicaId,
+        timeout: Duration,
+        round_trip: Duration,
+    ) -> Option<Monotonic> {
+        let signs = self.members[primary.index()];
+        let is_long_ago = |time: Monotonic| self.awaited.since(time) >= timeout.max(LEAST_ABSENCE);
+        if is_long_ago(signs.heard) {
+            return Some(self.awaited);
+        }
+        // It may be a learner. But a faulty primary can keep a correct member from voting too, and then that member's
+        // VIEW-CHANGE is on its way.
+        signs.missed.is_some_and(is_long_ago).then(|| self.awaited.plus(round_trip + SYNC_TIME))
+    }
+}
