@@ -74,10 +74,16 @@ groups:
         for: 1m
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }} has lost its votes and follows without voting: see quorate why"}
+      # The median, because a replica that lags can take a handover for a fault. Nodes up to 0.4 always do, and have no
+      # reason `term`. So they count only while there are no others.
       - alert: ViewChangesFrequent
-        expr: max by (ledger, id) (changes(quorate_consensus_view[15m]) * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 4
+        expr: (quantile by (ledger, id) (0.5, (sum by (job, instance) (changes(quorate_consensus_view_changes_total{reason!~"term|skipped"}[15m])) and on (job, instance) quorate_consensus_view_changes_total{reason="term"}) * on (job, instance) group_left (ledger, id) quorate_ledger_info) or max by (ledger, id) (changes(quorate_consensus_view[15m]) * on (job, instance) group_left (ledger, id) quorate_ledger_info)) > 4
         labels: {severity: warn}
-        annotations: {summary: "{{ $labels.ledger }}: the primary changed more than four times in 15 minutes: check load, network and clocks"}
+        annotations: {summary: "{{ $labels.ledger }}: more than four views ended before their term in 15 minutes: check load, network and clocks"}
+      - alert: SlowPrimary
+        expr: max by (ledger, id, primary) (quorate_consensus_slow_primary * on (job, instance) group_left (ledger, id) quorate_ledger_info) > 0
+        labels: {severity: warn}
+        annotations: {summary: "{{ $labels.ledger }}: writes are far slower under {{ $labels.primary }} than under the other primaries: see quorate why"}
       - alert: ClockWrong
         expr: abs((quorate_clock_seconds - timestamp(quorate_clock_seconds)) * on (job, instance) group_left (ledger, id) quorate_ledger_info - on (ledger, id) group_left () quantile by (ledger, id) (0.5, (quorate_clock_seconds - timestamp(quorate_clock_seconds)) * on (job, instance) group_left (ledger, id) quorate_ledger_info)) > 0.5
         for: 5m

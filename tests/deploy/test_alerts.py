@@ -15,6 +15,7 @@ ALERTS = [rule["alert"] for rule in yaml.safe_load(RULES.read_text())["groups"][
 # Seconds between two samples. "5+2" below is a series that begins at 5, and grows by 2 with each.
 STEP = 15
 SYNCS = 'storage_fsync_duration_seconds_bucket{file="wal",le="%s"}'
+CHANGES = 'consensus_view_changes_total{reason="%s"}'
 # Close to the thresholds, but on their good side.
 HEALTHY = {
     "api_certificate_left_seconds": "2592000+0",
@@ -32,7 +33,12 @@ HEALTHY = {
     'consensus_state{state="learner"}': "0+0",
     'consensus_state{state="normal"}': "1+0",
     "consensus_voting_members": "4+0",
-    "consensus_view": "0 1 2 3 4+0",
+    'consensus_slow_primary{primary="bob"}': "0+0",
+    "consensus_view": "0+2",
+    CHANGES % "term": "0+1",
+    CHANGES % "skipped": "0+1",
+    CHANGES % "suspicion": "0 1 2+0",
+    CHANGES % "timeout": "0 0 0 1 2+0",
     "history_damaged_files": "0+0",
     "mempool_txs": "1+0",
     'peer_connected{peer="bob"}': "1+0",
@@ -66,7 +72,8 @@ FAULTS = {
     "EvidenceFound": (15, ONE, {'consensus_evidence_total{peer="bob"}': "0 1+0"}),
     "Halted": (15, ONE, {'consensus_state{state="halted"}': "0 1+0"}),
     "Learner": (60, ONE, {'consensus_state{state="learner"}': "1+0"}),
-    "ViewChangesFrequent": (75, ALL, {"consensus_view": "0+1"}),
+    "ViewChangesFrequent": (75, ALL, {CHANGES % "timeout": "0 0 0 1+1"}),
+    "SlowPrimary": (15, ONE, {'consensus_slow_primary{primary="bob"}': "0 1+0"}),
     "ClockWrong": (300, ONE, {"clock_seconds": f"-0.6+{STEP}"}),
     "DiskFull": (60, ONE, {"storage_alarm": "1+0"}),
     "SignerAway": (60, ONE, {"signer_away": "1+0"}),
@@ -86,6 +93,7 @@ HARMLESS = {
     "one replica without peers": (ONE, {"consensus_voting_members": "1+0", 'peer_connected{peer="bob"}': "0+0"}),
     "one bad primary": (ALL, {"consensus_bad_service": "0 1 0+0"}),
     "one replica with bad service": (ONE, {"consensus_bad_service": "1+0"}),
+    "one replica that takes handovers for faults": (ONE, {CHANGES % "suspicion": "0+1"}),
     "a small error of a clock": (ONE, {"clock_seconds": f"0.4+{STEP}"}),
     "clocks that differ only from the other ledger's": (ALL, {"clock_seconds": f"70+{STEP}"}),
 }
@@ -139,6 +147,15 @@ def test_links_count_only_while_no_replica_counts_the_voters(old, metric):
 
     inputs = series(15, ALL, {f"consensus_{metric}_members": "2+0"})
     check([one for one in inputs if not is_missing(one)], {15: ["NoQuorum"]})
+
+
+@pytest.mark.parametrize(("old", "alerts"), [(ALL[:2], []), (ALL, ["ViewChangesFrequent"])], ids=["two", "all"])
+def test_replicas_without_terms_count_their_views_only_while_there_are_no_others(old, alerts):
+    def is_missing(one):
+        return 'reason="term"' in one["series"] and any(f'"{replica}"' in one["series"] for replica in old)
+
+    inputs = series(75, old, {CHANGES % "suspicion": "0+1"})
+    check([one for one in inputs if not is_missing(one)], {75: alerts})
 
 
 @pytest.mark.parametrize("case", HARMLESS)
