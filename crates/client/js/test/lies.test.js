@@ -191,6 +191,17 @@ test("writes that are always slow go to one gateway each", async () => {
   });
 });
 
+test("writes leave a gateway that is slow, although it answers before a copy is due", async () => {
+  const { ledger } = await deceived(1, { SubmitAndWait: () => setTimeout(200) });
+  const submissions = () => proxies[0].calls.filter((name) => name === "SubmitAndWait").length;
+  // Even in a contest, the preferred gateway gets every second write.
+  await until(async () => {
+    const earlier = submissions();
+    for (let write = 0; write < 8; write++) await ledger.put("slow", "1");
+    return submissions() === earlier;
+  });
+});
+
 test("one gateway cannot set the client's time, but a clock that is far off is named", async () => {
   const later = (status) => Object.assign(status, { wallMs: status.wallMs + 9n ** 7n, ledgerTimeMs: 2n ** 60n });
   const signed = await (await deceived(1, { GetStatus: later })).ledger.sign([]);

@@ -3,10 +3,11 @@ import { ClientError, FALSE_ANSWER, InputError, ProofError } from "../errors.js"
 import { Handover } from "../format/header.js";
 import { withJson } from "../json-form.js";
 import { Scope, onProgress } from "../wire/waiting.js";
+import { Choice } from "./choice.js";
 import { Clock } from "./clock.js";
 import { summary } from "./failures.js";
 import { Gateway } from "./gateway.js";
-import { TimeUp, firstValid, honestFirst } from "./hedging.js";
+import { TimeUp, firstValid } from "./hedging.js";
 import { ReadIndex } from "./marks.js";
 import { hasTooFew, prolongation, stalls } from "./patience.js";
 
@@ -80,6 +81,10 @@ export class Core {
   height = 0n;
   /** The smoothed time from a transaction's first attempt to its outcome. */
   usualMs = 0;
+  /** How many transactions wait for their outcome. */
+  inFlight = 0;
+  /** @type {Choice<Gateway>} */
+  choice = new Choice();
   clock = new Clock(this);
   readIndex = new ReadIndex(this);
   /** @type {import("./following.js").Following | undefined} */
@@ -128,10 +133,6 @@ export class Core {
   gateway(index) {
     if (Number.isInteger(index) && this.listed[index]) return this.listed[index];
     throw new InputError(`there is no gateway ${index}: the indexes are 0 to ${this.listed.length - 1}`);
-  }
-
-  honestFirst() {
-    return honestFirst(this.gateways);
   }
 
   /**

@@ -5,6 +5,7 @@ import { BUDGET_EXHAUSTED, Result, isOfGateways } from "../format/results.js";
 import { NoAnswerError } from "../wire/grpc.js";
 import { Inbox, Scope, sleep } from "../wire/waiting.js";
 import { mayCome, summary } from "./failures.js";
+import { honestFirst } from "./hedging.js";
 import { NO_BUDGET, noBudget, overBudget, refused, rejected, unknown } from "./outcome.js";
 import { hasFlaw, provenOutcome, provenSuperseded } from "./receipts.js";
 
@@ -19,6 +20,8 @@ const [MIN_DELAY_MS, MAX_DELAY_MS] = [1_000, 8_000];
 // If transactions usually take longer, copies would only load slow links further. The first delay is then twice
 // that time, up to this limit.
 const MAX_FIRST_DELAY_MS = 4_000;
+// A sample also goes to the preferred gateway after twice the usual time and this much, so a dead gateway costs little.
+const SAMPLE_GRACE_MS = 20;
 // A gateway that is behind refuses even a valid number, so the client doubts such a refusal for this long.
 const WINDOW_DOUBT_MS = 2_000;
 const MAX_PAUSE_MS = 1_000;
@@ -42,6 +45,7 @@ export class Submission {
   #begun = performance.now();
   #nextAttempt = 0;
   #delayMs;
+  #pick;
   #core;
   #signed;
 
@@ -50,6 +54,8 @@ export class Submission {
     this.#core = core;
     this.#signed = signed;
     this.#delayMs = Math.min(Math.max(2 * core.usualMs, MIN_DELAY_MS), MAX_FIRST_DELAY_MS);
+    // In a pair, no transaction may wait for the standby (P3).
+    this.#pick = core.trust.members.isPair ? undefined : core.choice.pick(core.gateways, this.#begun);
   }
 
   /**
@@ -58,7 +64,8 @@ export class Submission {
    * @returns {Promise<Outcome>}
    */
   async send(signal) {
-    const scope = new Scope(signal);
+    const [core, pick, scope] = [this.#core, this.#pick, new Scope(signal)];
+    core.inFlight++;
     try {
       for (;;) {
         signal.throwIfAborted();
@@ -66,7 +73,11 @@ export class Submission {
         const result = await this.#inbox.next(this.#nextAttempt - performance.now(), signal);
         const outcome = result && this.#onResult(result);
         if (!outcome) continue;
-        this.#core.usualMs += (performance.now() - this.#begun - this.#core.usualMs) / 4;
+        const waitMs = performance.now() - this.#begun;
+        core.usualMs += (waitMs - core.usualMs) / 4;
+        if (pick && "receipt" in outcome) core.choice.record(pick, result.gateway, waitMs, core.inFlight);
+        // It got its copy late, so it has not failed.
+        if (pick?.isSample && core.choice.preferred) this.#waiting.delete(core.choice.preferred);
         return outcome;
       }
     } catch (error) {
@@ -74,6 +85,7 @@ export class Submission {
       const cause = signal.reason instanceof Error ? signal.reason.message : "the call was aborted";
       return unknown(this.#signed, [cause, summary([...this.#failures.values()])].filter(Boolean).join("; "));
     } finally {
+      core.inFlight--;
       // Other gateways should get the next transactions.
       for (const gateway of this.#waiting) gateway.avoid();
       scope.end();
@@ -83,7 +95,11 @@ export class Submission {
   /** @param {AbortSignal} signal */
   #sendToAnother(signal) {
     const now = performance.now();
-    const free = this.#core.honestFirst().filter((one) => !this.#waiting.has(one) && !this.#refusals.has(one));
+    const { gateways, choice, usualMs } = this.#core;
+    const sampled = this.#pick?.isSample && this.#attempts.size === 0 ? this.#pick.gateway : undefined;
+    const preferred = this.#pick && !choice.preferred?.isSilent ? choice.preferred : undefined;
+    const inOrder = honestFirst(gateways, sampled && sampled.avoidUntil <= now ? sampled : preferred);
+    const free = inOrder.filter((one) => !this.#waiting.has(one) && !this.#refusals.has(one));
     let ready = free.filter((one) => one.avoidUntil <= now);
     if (ready.length === 0 && [...this.#waiting].every((one) => one.isSilent)) {
       ready = free.filter((one) => one.lastResortFrom <= now);
@@ -96,7 +112,7 @@ export class Submission {
     }
     this.#attempts.set(gateway, attempts(gateway) + 1);
     this.#waiting.add(gateway);
-    this.#nextAttempt = now + this.#delayMs;
+    this.#nextAttempt = now + Math.min(this.#delayMs, gateway === sampled ? 2 * usualMs + SAMPLE_GRACE_MS : Infinity);
     this.#delayMs = Math.min(2 * this.#delayMs, MAX_DELAY_MS);
     const request = { tx: this.#signed.toMessage(), waitMs: MAX_DELAY_MS };
     this.#core

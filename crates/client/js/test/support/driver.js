@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { honestFirst } from "../../src/ledger/hedging.js";
 import {
   QueryFailedError,
   QuorateError,
@@ -221,7 +222,7 @@ const calls = {
     return { ...ending, gist: { writes, from: number(completeFrom), cut, predecessor } };
   },
   primary: ({ trust: { members, epoch }, core }) => ({
-    gist: [members.isPair, Number(epoch), members.members[0].name, core.honestFirst()[0].address],
+    gist: [members.isPair, Number(epoch), members.members[0].name, honestFirst(core.gateways)[0].address],
   }),
 
   async count(ledger, topic) {
