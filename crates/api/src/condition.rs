@@ -28,6 +28,8 @@ pub mod alarm {
     pub const SLOW_SIGNER: &str = "slow-signer";
     /// Transactions have been late for long, or ledger time has stayed behind (V14).
     pub const BAD_SERVICE: &str = "bad-service";
+    /// This gateway's writes have been far slower under the primary `peer` than under the others, for several terms.
+    pub const SLOW_PRIMARY: &str = "slow-primary";
     /// The node cannot use a certificate file, and keeps what that file had before.
     pub const CERTIFICATE_IGNORED: &str = "certificate-ignored";
 }

@@ -139,6 +139,8 @@ pub struct PeerSection {
     /// API's certificate must be valid for both server and client authentication.
     pub gateways_cert: Option<PathBuf>,
     pub gateways_key: Option<PathBuf>,
+    /// Whether this member passes its turns as the primary on to the next, as one on a thin link should.
+    pub decline_to_lead: bool,
 }
 
 impl Default for PeerSection {
@@ -150,6 +152,7 @@ impl Default for PeerSection {
             gateways_trust: None,
             gateways_cert: None,
             gateways_key: None,
+            decline_to_lead: false,
         }
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod faults;
 pub(crate) mod logging;
 pub mod metrics;
 pub(crate) mod names;
+pub(crate) mod primaries;
 pub mod recording;
 pub(crate) mod slow_disk;
 pub(crate) mod stall;

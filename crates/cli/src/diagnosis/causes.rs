@@ -103,7 +103,7 @@ pub(crate) fn compare(
     let clocks = Clocks::compare(now.statuses(), &trust.genesis().parameters, took);
     let mut findings = now.findings(commits);
     findings.extend(clocks::findings(&clocks));
-    let present = now.voting();
+    let present = now.voting_since(&before);
     let is_unknown = now.answered().next().is_none();
     let verdict = match &now.two_results {
         _ if is_unknown => "no replica answers, so the state of the ledger is unknown".to_owned(),
@@ -111,6 +111,7 @@ pub(crate) fn compare(
         None => now.pair_verdict(commits).unwrap_or_else(|| verdict(commits, present, now.quorum)),
     };
     findings.extend(now.of_traffic());
+    findings.extend(now.of_slow_primaries());
     let links = Vec::from_iter(now.statuses().flat_map(Link::all_of));
     let why = documents::Why {
         ledger: trust.ledger().to_string(),
@@ -135,10 +136,11 @@ pub(crate) fn compare(
         (Commits::Blocked, _) => NO_QUORUM_EXIT,
         (_, present) if present < now.quorum => NO_QUORUM_EXIT,
         // A panic in the application does not affect the exit code: only one transaction fails, and
-        // the ledger keeps working. Nor does a full link, since any bulk load fills one.
-        _ if findings
-            .iter()
-            .any(|finding| finding.phase != APPLICATION && finding.phase != links::BANDWIDTH) =>
+        // the ledger keeps working. Nor does a full link, since any bulk load fills one, or a slow
+        // primary, which may just be far away.
+        _ if findings.iter().any(|finding| {
+            ![APPLICATION, links::BANDWIDTH, members::SLOW_PRIMARY].contains(&&*finding.phase)
+        }) =>
         {
             DEGRADED_EXIT
         }

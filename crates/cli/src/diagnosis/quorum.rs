@@ -106,6 +106,16 @@ impl<'s> Voters<'s> {
     }
 }
 
+/// Whether voting replicas report views that one handover may lie between. Answers from different moments do so
+/// on a healthy ledger, so it counts only if later answers do too.
+pub(crate) fn straddle_handover<'s>(statuses: impl Iterator<Item = &'s v1::Status>) -> bool {
+    let voting = Vec::from_iter(statuses.filter(|status| status.state == "normal"));
+    let follows = |a: &v1::Status, b: &v1::Status| {
+        a.epoch == b.epoch && a.view > b.view && a.view - b.view <= u64::from(a.members.min(b.members))
+    };
+    voting.iter().any(|a| voting.iter().any(|b| follows(a, b)))
+}
+
 /// The tone of a verdict with the given exit code.
 pub(crate) fn tone_of(exit: u8) -> Tone {
     match exit {

@@ -1,5 +1,6 @@
 // How the replicas replaced their primary, from the view events that each has on record.
 
+import { isPlanned } from "../live/timeline.js";
 import { list } from "../ui/words.js";
 import { Votes, firstOfEach, sendersOf } from "./votes.js";
 
@@ -42,6 +43,11 @@ const eventsOf = ({ cluster, lies, members }) =>
     return [{ member, gateway: report.gateway.index, events: withoutLate(events) }];
   });
 
+/** Whether more members than may lie say that the change to `view` was planned. @param {Live} live @param {bigint} view */
+const isHandover = (live, view) =>
+  eventsOf(live).filter(({ events }) => events.some((event) => event.view === view && isPlanned(event))).length >
+  live.members.faults;
+
 /**
  * The last view that more members asked for than may lie, by the reports. `mark` changes with the events on record.
  * `viewChangeOf` verifies the events that count here, so a liar that invents a view is named, and hides no true one.
@@ -57,19 +63,17 @@ export function lastViewChange(live) {
     .flatMap(([view, members]) => (members.size > live.members.faults ? view : []))
     .sort((a, b) => Number(b - a));
   if (view === undefined) return null;
-  return { view, mark: `${live.members.epoch} ${view} ${events.filter((event) => event.view === view).length}` };
+  const mark = `${live.members.epoch} ${view} ${events.filter((event) => event.view === view).length}`;
+  return { view, mark, isHandover: isHandover(live, view) };
 }
 
 /** Each member's messages about the change to `view`, and the view that they suspected. @param {Live} live @param {bigint} view */
 async function readRecords(live, view) {
   const [votes, sources] = [new Votes(live, live.members.epoch), eventsOf(live)];
-  const suspected = sources.flatMap(({ events }) =>
-    events.filter((event) => event.kind === "suspicion" && event.view < view),
-  );
-  const old = suspected.reduce(
-    (last, event) => (event.view > last ? event.view : last),
-    suspected[0]?.view ?? view - 1n,
-  );
+  // A handover needs no suspicion, and the last one on record may be many terms old.
+  const kind = isHandover(live, view) ? "view-active" : "suspicion";
+  const earlier = sources.flatMap(({ events }) => events.filter((event) => event.kind === kind && event.view < view));
+  const old = earlier.reduce((last, event) => (event.view > last ? event.view : last), earlier[0]?.view ?? view - 1n);
   /** @type {Record[]} */
   const records = [];
   for (const { member, gateway, events } of sources) {
@@ -141,12 +145,13 @@ export async function viewChangeOf(live, view) {
   if (senders[1].length <= members.faults) return null;
   const [before, after] = [members.primary(old), members.primary(view)];
   const [{ names, faults }, name] = [members, members.names[after]];
+  const isTurn = isHandover(live, view);
+  const needed = faults
+    ? `${faults + 1} suspicions end the view. Fewer are not enough.`
+    : "One suspicion ends the view.";
   const texts = [
-    ["Suspect", reasonOf(records)],
-    [
-      "View-change",
-      faults ? `${faults + 1} suspicions end the view. Fewer are not enough.` : "One suspicion ends the view.",
-    ],
+    ["Suspect", isTurn ? "Primaries take turns, so no suspicion is needed." : reasonOf(records)],
+    ["View-change", isTurn ? "The turn is over, and the replicas leave the view." : needed],
     ["New-view", `${name} is next in turn, and keeps what was prepared.`],
     ["Pre-prepare", `${name} proposes the transactions that waited.`],
   ];

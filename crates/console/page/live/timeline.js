@@ -22,6 +22,9 @@ const STATES = new Map([
   ["no-signer", "No signer"],
 ]);
 
+/** Whether a replica has left its view because primaries take turns. @param {{ kind: string, reason: string }} event */
+export const isPlanned = ({ kind, reason }) => kind === "view-change" && (reason === "term" || reason === "skipped");
+
 /** @param {Source} replica @param {number} now @returns {Condition} */
 function conditionOf({ report, process, member }, now) {
   if (process?.state === "down") {
@@ -58,7 +61,7 @@ function conditionOf({ report, process, member }, now) {
 export class Timeline {
   /** @type {Span[]} */
   spans = [];
-  /** @type {Map<string, number>} When the replica left a view, for each epoch and view that it asked for. */
+  /** @type {Map<string, number>} When the replica left a view early, for each epoch and view that it asked for. */
   changes = new Map();
   /** @type {Condition} */
   condition = { tone: "backup", word: "Not asked" };
@@ -70,7 +73,7 @@ export class Timeline {
     if (report || replica.process) this.#extend(this.condition, now);
     this.spans = this.spans.filter((span) => span.to > now - WINDOW_MS);
     for (const event of report?.events ?? []) {
-      if (!report || event.kind !== "view-change" || event.member !== replica.member) continue;
+      if (!report || event.kind !== "view-change" || event.member !== replica.member || isPlanned(event)) continue;
       this.changes.set(`${event.epoch} ${event.view}`, report.timeOf(event));
     }
     for (const [view, time] of this.changes)

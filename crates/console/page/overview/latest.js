@@ -79,7 +79,7 @@ export class Latest {
     if (rows || diagram !== undefined) redraw();
   }
 
-  /** A view change that happens while the page is open takes the diagram's place. */
+  /** An unplanned view change that happens while the page is open takes the diagram's place. */
   async #followViews() {
     if (this.#isHeld || this.#live.cluster.answering().length === 0) return;
     const last = lastViewChange(this.#live);
@@ -87,7 +87,8 @@ export class Latest {
       this.#viewChange = { mark: last.mark, diagram: await viewChangeOf(this.#live, last.view) };
     }
     if (last && !this.#viewChange?.diagram) return;
-    if (last && this.#knownView !== undefined && last.view !== this.#knownView) this.#showsViewChange = true;
+    const isNew = last && this.#knownView !== undefined && last.view !== this.#knownView;
+    if (isNew && !last.isHandover) this.#showsViewChange = true;
     this.#knownView = last?.view ?? null;
   }
 

@@ -27,7 +27,7 @@ pub(crate) const SEALED: &str = "its data directory is sealed: it is an archive,
 /// because an idle ledger makes no blocks and its nodes are still ready.
 pub(crate) fn why_not_ready(shared: &Shared) -> Option<String> {
     let published = shared.published();
-    let status = published.status;
+    let status = published.shown();
     let needed = needed_in_touch(shared.trust.members(), shared.me);
     let reachable = published.rtts.len() + 1;
     if shared.is_sealed {

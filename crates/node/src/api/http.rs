@@ -97,7 +97,7 @@ async fn metrics(State(service): State<Service>, headers: HeaderMap) -> impl Int
     let published = shared.published();
     let members = shared.trust.members();
     let quorum = members.quorums().strong();
-    let status = ReplicaStatus { certified: shared.certified(&published.status), ..published.status };
+    let status = ReplicaStatus { certified: shared.certified(&published.status), ..published.shown() };
     // A standby counts for no quorum. Without its primary, it must not pass for a quorum of one.
     let is_cut_off = shared.is_standby() && published.connected == 1;
     shared.metrics.replica(
@@ -107,6 +107,7 @@ async fn metrics(State(service): State<Service>, headers: HeaderMap) -> impl Int
         members.count(),
     );
     shared.metrics.voting(shared.voting(&published));
+    shared.primaries.set_gauges();
     shared.metrics.unreplicated(shared.unreplicated_blocks(&published.status));
     for (peer, member) in members.iter().filter(|(peer, _)| *peer != published.status.me) {
         let rtt = published.rtts.get(&peer).copied();

@@ -82,7 +82,7 @@ impl Service {
             return Err(errors::bad_deadline());
         }
         let members = self.shared.trust.members();
-        let phase = self.shared.status().phase;
+        let phase = self.shared.published().shown().phase;
         let key = self.shared.signer.key();
         if !self.shared.may_vote || phase != Phase::Normal || self.shared.signer.why_away().is_some() {
             return Err(errors::cannot_declare());

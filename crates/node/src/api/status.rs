@@ -28,7 +28,7 @@ impl Service {
         let shared = &self.shared;
         let members = shared.trust.members();
         let quorums = members.quorums();
-        let status = &published.status;
+        let status = &published.shown();
         let peers = members
             .iter()
             .filter(|(member, _)| *member != shared.me)
@@ -220,6 +220,7 @@ fn alarms(shared: &Shared, ledger_time_ms: u64) -> Vec<v1::Alarm> {
         .chain(shared.history.alarms())
         .chain([shared.inherited.alarm(), shared.clock_alarm(ledger_time_ms), shared.signer.alarm()])
         .flatten()
+        .chain(shared.primaries.alarms())
         .collect()
 }
 

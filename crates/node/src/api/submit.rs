@@ -23,7 +23,7 @@ use quorate_types::{
     ErrorCode, LedgerTime, NumberState, Operations, TransactionId, TransactionNonce, limits, operation,
 };
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
@@ -65,7 +65,7 @@ impl Service {
         }
         let bytes = transaction.signed().size();
         let submitted = Submitted { id, nonce: asked.nonce(), valid_until: asked.valid_until, bytes };
-        let token = self.shared.waiters.register(to.clone());
+        let token = self.shared.waiters.register(to.clone(), Some(Instant::now()));
         if self.verify.push(Unverified::Transaction { client, token, transaction }).is_err() {
             self.shared.waiters.forget(token);
             self.shared.metrics.refused("busy");
@@ -264,7 +264,7 @@ impl Service {
     /// Waits for the outcome of a transaction that may have been submitted to another node.
     pub(crate) async fn wait_for(&self, id: TransactionId, wait: Duration) -> v1::Outcome {
         let (sender, mut receiver) = mpsc::channel(1);
-        let call = Call { service: self, token: self.shared.waiters.register(sender), waits: true };
+        let call = Call { service: self, token: self.shared.waiters.register(sender, None), waits: true };
         post(&self.core, CoreInput::Event(Event::Await { token: call.token, id }));
         match self.within(wait, receiver.recv()).await {
             Some(Some((_, answer))) => call.answered(answered(id, &answer)),

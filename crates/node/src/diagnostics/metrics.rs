@@ -5,9 +5,11 @@ mod contracts;
 #[cfg(test)]
 mod page;
 mod peers;
+mod primaries;
 pub(crate) mod text;
 
 use crate::diagnostics::logging::lost_lines;
+use crate::diagnostics::names::{REASONS, reason_name};
 use crate::diagnostics::slow_disk::LastSyncs;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -96,6 +98,7 @@ pub struct Metrics {
     refused: Family<ReasonLabel, Counter>,
     over_budget: Counter,
     pub(crate) contracts: contracts::Contracts,
+    pub(crate) primaries: primaries::ByPrimary,
     verify_batch: Histogram,
     verify_seconds: Histogram,
     sync_seconds: Family<FileLabel, Histogram>,
@@ -197,6 +200,12 @@ impl Metrics {
             "time until the disk is full or max-disk-mib is reached, at the present growth; infinite if never or unknown",
         );
         storage_left.set(f64::INFINITY);
+        let view_changes: Family<ReasonLabel, Counter> =
+            family!(r, "consensus_view_changes", "view changes that this node started, by reason");
+        // Prometheus would miss the first increase of a counter that appears with it.
+        for reason in REASONS {
+            let _ = view_changes.get_or_create(&ReasonLabel { reason: reason_name(reason) });
+        }
         Self {
             view: gauge(r, "consensus_view", "current view"),
             is_primary: gauge(r, "consensus_is_primary", "1 if this node is the primary of its view"),
@@ -252,11 +261,7 @@ impl Metrics {
                 "consensus_bad_service",
                 "1 while transactions keep waiting too long under this primary, or ledger time stays behind",
             ),
-            view_changes: family!(
-                r,
-                "consensus_view_changes",
-                "view changes that this node started, by reason"
-            ),
+            view_changes,
             evidence: family!(r, "consensus_evidence", "proofs that a member misbehaved, by member"),
             block_transactions: histogram(
                 r,
@@ -280,6 +285,7 @@ impl Metrics {
                 "transactions that this node refused because its queue for verifying signatures was full"
             ),
             contracts: contracts::Contracts::new(r),
+            primaries: primaries::ByPrimary::new(r),
             over_budget: counter(
                 r,
                 "mempool_over_budget",

@@ -15,6 +15,11 @@ pub(crate) fn suspicion_name(suspicion: Suspicion) -> &'static str {
     }
 }
 
+pub(crate) const REASONS: [ViewChangeReason; 6] = {
+    use ViewChangeReason::{Abdication, Joined, Skipped, Suspicion, Term, Timeout};
+    [Suspicion, Joined, Abdication, Timeout, Term, Skipped]
+};
+
 pub(crate) fn reason_name(reason: ViewChangeReason) -> &'static str {
     match reason {
         ViewChangeReason::Suspicion => "suspicion",

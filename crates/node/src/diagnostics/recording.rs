@@ -40,10 +40,10 @@ type Signatures = Arc<Mutex<VecDeque<Signature>>>;
 type Executed = (Seq, Digest, LedgerTime, Vec<TransactionNonce>, PendingWork);
 type RecordedInstall = (Seq, Digest, LedgerTime, PendingWork, BlockCertificate);
 /// The data with which a replica started. The first tuple holds, in order: the format version, the
-/// genesis file, (epoch, members), (this member's id, whether it may vote), the nonce, and the
+/// genesis file, (epoch, members), (this member's id, its flags), the nonce, and the
 /// clocks. The second tuple holds what the replica recovered from disk.
 type StartFrame = (
-    (u32, String, (Epoch, MemberSet), (ReplicaId, bool), [u8; 32], (u64, u64)),
+    (u32, String, (Epoch, MemberSet), (ReplicaId, u8), [u8; 32], (u64, u64)),
     (Vec<Record>, (Seq, Digest, LedgerTime), Vec<(Seq, Digest)>, Seq, Vec<(Seq, Digest)>, (PendingWork, Seq)),
 );
 /// One recorded input: the clock readings, the kind of input, and its payload.
@@ -51,6 +51,10 @@ type InputFrame = ((u64, u64), u8, Vec<u8>);
 /// What the replica did with one input: the signatures that it made, and a digest of its output.
 /// The digest covers the result of `Replica::handle`, the log records and the effects.
 type OutcomeFrame = (Vec<Signature>, Digest);
+
+/// The flags of a [`StartFrame`].
+const MAY_VOTE: u8 = 1;
+const DECLINES_TO_LEAD: u8 = 2;
 
 const REQUESTS: u8 = 0;
 const MESSAGE: u8 = 1;
@@ -143,10 +147,11 @@ impl FileRecorder {
         let mut recorder = Self { file: Some(file), path, made };
         let Recovered { records: _, executed, batches, certified, headers, pending_work, disputed } =
             beginning.recovered;
-        let Config { me, nonce, may_vote, ref members, .. } = *beginning.config;
+        let Config { me, nonce, may_vote, ref members, ref tuning, .. } = *beginning.config;
+        let flags = (u8::from(may_vote) * MAY_VOTE) | (u8::from(tuning.declines_to_lead) * DECLINES_TO_LEAD);
         let set = (members.epoch(), beginning.seats.clone());
         let start: StartFrame = (
-            (VERSION, beginning.genesis_text.to_owned(), set, (me, may_vote), nonce, clocks(beginning.now)),
+            (VERSION, beginning.genesis_text.to_owned(), set, (me, flags), nonce, clocks(beginning.now)),
             (
                 beginning.records.clone(),
                 *executed,
@@ -358,7 +363,7 @@ impl Replayer {
         let missing = || malformed("the frames that describe the replica's start are missing".to_owned());
         let (start, found) = frames.next(decode::<StartFrame>)?.ok_or_else(missing)?;
         let (made, digest) = frames.next(decode::<OutcomeFrame>)?.ok_or_else(missing)?;
-        let (version, genesis_text, (epoch, seats), (me, may_vote), nonce, at) = start;
+        let (version, genesis_text, (epoch, seats), (me, flags), nonce, at) = start;
         let trust = trusted(version, &genesis_text)?;
         let (records, executed, batches, certified, headers, (pending_work, disputed)) = found;
         let cache = Cache::new(1 << 16);
@@ -376,7 +381,9 @@ impl Replayer {
         let signer = ReplaySigner { key: member.vote, recorded: recorded.clone() };
         let parameters = trust.genesis().parameters.clone();
         let caps = Caps::new(&members, &parameters);
-        let (has_opening, tuning) = (quorate_ledger::reopen::has_opening(trust.genesis()), Tuning::default());
+        let (has_opening, may_vote) =
+            (quorate_ledger::reopen::has_opening(trust.genesis()), flags & MAY_VOTE != 0);
+        let tuning = Tuning { declines_to_lead: flags & DECLINES_TO_LEAD != 0, ..Tuning::default() };
         let config =
             Config { me, members: members.clone(), may_vote, has_opening, parameters, tuning, nonce };
         let mut outbox = Outbox::new();

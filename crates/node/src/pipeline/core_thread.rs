@@ -266,6 +266,16 @@ impl<S: Signer> CoreThread<S> {
         let (now, limit) = (self.now(), Duration::from_millis(MAX_SILENCE_MS));
         let is_silent = |peer: &ReplicaId| self.host.link(*peer, now).1.is_some_and(|heard| heard > limit);
         let silent = shared.other_members().filter(is_silent).collect();
-        shared.publish(Published { status, connected, rtts, silent, silence, two_results, at });
+        let excused_until = None;
+        shared.publish(Published {
+            status,
+            connected,
+            rtts,
+            silent,
+            silence,
+            two_results,
+            at,
+            excused_until,
+        });
     }
 }

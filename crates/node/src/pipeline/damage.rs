@@ -132,4 +132,4 @@ fn can_repair(status: &ReplicaStatus, proven: Seq) -> bool {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -105,7 +105,12 @@ impl Dispatcher {
                 if matches!(answer, Answer::Refused(Refusal { over_budget: true, .. })) {
                     self.shared.metrics.over_budget();
                 }
-                self.shared.waiters.answer(token, with_short_retry(answer, self.shared.started));
+                let is_outcome = matches!(answer, Answer::Outcome(_));
+                let submitted =
+                    self.shared.waiters.answer(token, with_short_retry(answer, self.shared.started));
+                if let Some(submitted) = submitted.filter(|_| is_outcome) {
+                    self.shared.primaries.note_write(submitted, Instant::now());
+                }
             }
         }
     }

@@ -3,6 +3,7 @@
 
 use crate::diagnostics::activity::Activity;
 use crate::diagnostics::metrics::Metrics;
+use crate::diagnostics::primaries::Primaries;
 use crate::pipeline::block_holds::BlockHolds;
 use crate::pipeline::channel::lock;
 use crate::pipeline::clock_guard::ClockGuard;
@@ -16,7 +17,7 @@ use crate::pipeline::voters::Voters;
 use quorate_api::v1;
 use quorate_engine::Answer;
 use quorate_ledger::SharedState;
-use quorate_pbft::{ReplicaStatus, TwoResults};
+use quorate_pbft::{Phase, ReplicaStatus, TwoResults};
 use quorate_proof::TrustRoot;
 use quorate_storage::directory::is_sealed;
 use quorate_storage::{BlockStore, DataDirectory, Handovers, RealDisk, StateStore, TransferFile};
@@ -44,6 +45,8 @@ pub(crate) struct Published {
     pub(crate) two_results: Option<TwoResults>,
     /// When the core thread published this status.
     pub(crate) at: Instant,
+    /// Until when the last view change is no news. [`Shared::publish`] sets it.
+    pub(crate) excused_until: Option<Instant>,
 }
 
 impl Published {
@@ -58,9 +61,32 @@ impl Published {
             silence,
             two_results: None,
             at: Instant::now(),
+            excused_until: None,
         }
     }
+
+    /// The status for clients, peers and monitors. Every term ends with a view change, so a replica passes for a
+    /// voter until a change has lasted for a view timeout. That includes fetching the old view's last blocks.
+    pub(crate) fn shown(&self) -> ReplicaStatus {
+        self.shown_at(Instant::now())
+    }
+
+    fn shown_at(&self, now: Instant) -> ReplicaStatus {
+        let is_excused = matches!(self.status.phase, Phase::ViewChange | Phase::CatchingUp)
+            && self.excused_until.is_some_and(|until| now < until);
+        ReplicaStatus { phase: if is_excused { Phase::Normal } else { self.status.phase }, ..self.status }
+    }
+
+    /// Takes the place of `before`. Only a replica that has voted gets a new excuse, so views that fail in a row add up.
+    fn following(self, before: &Self) -> Self {
+        let has_left = before.status.phase == Phase::Normal && self.status.view > before.status.view;
+        let excuse = Duration::from_millis(before.status.view_timeout_ms).max(LEAST_EXCUSE);
+        Self { excused_until: has_left.then(|| self.at + excuse).or(before.excused_until), ..self }
+    }
 }
+
+/// How long a view change may take without notice, however short the view timeout is.
+const LEAST_EXCUSE: Duration = Duration::from_secs(1);
 
 /// Members that have sent nothing for this long count as unreachable. An idle ledger causes no false
 /// alarm, because even idle members send each other a message at least once a second.
@@ -114,6 +140,7 @@ pub(crate) struct Shared {
     /// lock.
     pub(crate) state: SharedState,
     pub(crate) waiters: Waiters,
+    pub(crate) primaries: Primaries,
     pub(crate) peer_faults: PeerFaults,
     /// Notified whenever a peer claims to be in a later epoch.
     pub(crate) later_epoch: Notify,
@@ -164,7 +191,10 @@ impl Shared {
         let members = parts.trust.members();
         let clock = ClockGuard::new(members.is_pair() && members.counts(parts.me), parts.state.read().time());
         let proven = watch::Sender::new(parts.blocks.proven());
+        let primaries = Primaries::new(members, parts.metrics.clone());
+        primaries.follow(parts.published.status.view, parts.published.status.active, Instant::now());
         Self {
+            primaries,
             inherited: Inherited::new(parts.directory.path(), parts.trust.ledger(), parts.trust.genesis()),
             is_sealed: is_sealed(parts.directory.path()),
             trust: parts.trust,
@@ -241,9 +271,17 @@ impl Shared {
     }
 
     pub(crate) fn publish(&self, published: Published) {
-        let phase = published.status.phase;
-        if std::mem::replace(&mut *lock(&self.published), published).status.phase != phase {
+        let status = published.status;
+        let before = {
+            let mut held = lock(&self.published);
+            let next = published.following(&held);
+            std::mem::replace(&mut *held, next).status
+        };
+        if before.phase != status.phase {
             self.voters.news.notify_one();
+        }
+        if (before.view, before.active) != (status.view, status.active) {
+            self.primaries.follow(status.view, status.active, Instant::now());
         }
     }
 
@@ -391,15 +429,20 @@ impl<T> Closable<T> {
 #[derive(Default)]
 pub(crate) struct Waiters {
     next: AtomicU64,
-    waiting: Mutex<BTreeMap<u64, mpsc::Sender<(u64, Answer)>>>,
+    waiting: Mutex<BTreeMap<u64, Waiter>>,
+}
+
+struct Waiter {
+    to: mpsc::Sender<(u64, Answer)>,
+    submitted: Option<Instant>,
 }
 
 impl Waiters {
     /// Registers a waiting call, and returns its token. The answer will arrive on `to` with that
-    /// token.
-    pub(crate) fn register(&self, to: mpsc::Sender<(u64, Answer)>) -> u64 {
+    /// token. `submitted` is when the call has brought its transaction, unless it only waits for one.
+    pub(crate) fn register(&self, to: mpsc::Sender<(u64, Answer)>, submitted: Option<Instant>) -> u64 {
         let token = self.next.fetch_add(1, Ordering::Relaxed);
-        lock(&self.waiting).insert(token, to);
+        lock(&self.waiting).insert(token, Waiter { to, submitted });
         token
     }
 
@@ -408,12 +451,14 @@ impl Waiters {
     }
 
     /// Sends an answer to the call that waits for it. The answer always fits, since each call's
-    /// channel has room for one answer per token.
-    pub(crate) fn answer(&self, token: u64, answer: Answer) {
-        let waiter = lock(&self.waiting).remove(&token);
-        if let Some(waiter) = waiter {
-            // Sending fails only if the client has disconnected, so ignore the error.
-            let _ = waiter.try_send((token, answer));
-        }
+    /// channel has room for one answer per token. Returns when the call has submitted its transaction.
+    pub(crate) fn answer(&self, token: u64, answer: Answer) -> Option<Instant> {
+        let waiter = lock(&self.waiting).remove(&token)?;
+        // Sending fails only if the client has disconnected, so ignore the error.
+        let _ = waiter.to.try_send((token, answer));
+        waiter.submitted
     }
 }
+
+#[cfg(test)]
+mod tests;

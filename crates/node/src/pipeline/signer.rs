@@ -14,11 +14,13 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Semaphore, oneshot, watch};
 
 /// How long one attempt may take.
 pub(crate) const ATTEMPT_LIMIT: Duration = Duration::from_secs(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// How long a request waits for the end of a view change.
+const VIEW_CHANGE_WAIT: Duration = Duration::from_secs(1);
 /// An agent counts as away once the core has waited this long for one vote.
 const AWAY_AFTER: Duration = Duration::from_secs(1);
 /// How often the node tries the agent, so that an idle ledger shows its failure too.
@@ -88,7 +90,7 @@ pub(crate) struct VoteSigner {
     lanes: [Queue; 2],
     /// For the next key of a rotation, whose agent may hang while this run's works.
     of_next_key: Queue,
-    changes_view: AtomicBool,
+    changes_view: watch::Sender<bool>,
     has_ended: AtomicBool,
     has_given_up: AtomicBool,
     /// Set once the process must stop.
@@ -111,7 +113,7 @@ impl VoteSigner {
             observed: Mutex::default(),
             lanes: [Queue::new(turn.clone()), Queue::new(turn)],
             of_next_key: Queue::new(Arc::default()),
-            changes_view: AtomicBool::new(false),
+            changes_view: watch::Sender::new(false),
             has_ended: AtomicBool::new(false),
             has_given_up: AtomicBool::new(false),
             is_stopping,
@@ -123,7 +125,7 @@ impl VoteSigner {
     }
 
     pub(crate) fn set_changes_view(&self, changes_view: bool) {
-        self.changes_view.store(changes_view, Ordering::Relaxed);
+        self.changes_view.send_if_modified(|held| std::mem::replace(held, changes_view) != changes_view);
     }
 
     /// Lets a core that waits for the agent give up.
@@ -157,7 +159,7 @@ impl VoteSigner {
     }
 
     /// Signs with `key`, which is this run's or the next of a rotation. Such signatures get at most a quarter of
-    /// the agent's time, and none in a view change.
+    /// the agent's time, and none in a view change. They wait for the end of a short one.
     pub(crate) async fn sign(
         self: &Arc<Self>,
         lane: Lane,
@@ -169,19 +171,21 @@ impl VoteSigner {
             return key.sign(&bytes).map_err(away);
         }
         let is_next = key.public_key() != self.key.public_key();
-        let check = || match self.why_away() {
-            _ if is_next => Ok(()),
-            Some(why) => Err(Unsigned::Away(why)),
-            None if self.changes_view.load(Ordering::Relaxed) => Err(Unsigned::Busy),
-            None => Ok(()),
-        };
+        let check = || self.why_away().filter(|_| !is_next).map_or(Ok(()), |why| Err(Unsigned::Away(why)));
         check()?;
+        let deadline = tokio::time::Instant::now() + VIEW_CHANGE_WAIT;
         let queue = if is_next { &self.of_next_key } else { &self.lanes[lane as usize] };
         let _place = queue.places.try_acquire().map_err(|_| Unsigned::Busy)?;
         let head = queue.head.lock().await;
         let turn = queue.turn.clone().lock_owned().await;
         drop(head);
+        let mut changes_view = self.changes_view.subscribe();
+        let is_over = changes_view.wait_for(|changes| is_next || !changes);
+        let is_free = tokio::time::timeout_at(deadline, is_over).await.is_ok();
         check()?;
+        if !is_free {
+            return Err(Unsigned::Busy);
+        }
         let (signer, key, (answer, answered)) = (self.clone(), key.clone(), oneshot::channel());
         // The turn and the rest after it last even if the caller hangs up.
         tokio::task::spawn_blocking(move || {

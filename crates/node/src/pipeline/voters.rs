@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 
 const VOTES: &[u8] = b"VOT+";
 const ABSTAINS: &[u8] = b"VOT-";
-/// A shorter pause in a member's voting, as for a change of view, is not worth telling.
+/// A shorter pause in a member's voting is not worth telling.
 const LEAST_PAUSE: Duration = Duration::from_secs(1);
 /// How often a member looks whether its signer has gone or returned, and repeats what it has told. A full queue
 /// may have dropped that.
@@ -76,7 +76,7 @@ impl Shared {
     pub(crate) fn voting(&self, published: &Published) -> usize {
         let peers =
             self.other_members().filter(|peer| published.hears(*peer) && !self.voters.abstains(*peer));
-        match (peers.count(), self.votes(published.status.phase)) {
+        match (peers.count(), self.votes(published.shown().phase)) {
             // Without its primary, a standby must not pass for a quorum of one.
             (0, _) if self.is_standby() => 0,
             (peers, own) => peers + usize::from(own),
@@ -89,8 +89,10 @@ pub(crate) async fn tell(shared: &Shared, network: &Network) {
     let mut paused = None;
     loop {
         let _ = timeout(INTERVAL, shared.voters.news.notified()).await;
-        paused = paused.or(Some(Instant::now())).filter(|_| !shared.votes(shared.status().phase));
-        let frame = if paused.is_some_and(|since| since.elapsed() >= LEAST_PAUSE) { ABSTAINS } else { VOTES };
+        let published = shared.published();
+        paused = paused.or(Some(Instant::now())).filter(|_| !shared.votes(published.status.phase));
+        let has_lasted = paused.is_some_and(|since| since.elapsed() >= LEAST_PAUSE);
+        let frame = if has_lasted && !shared.votes(published.shown().phase) { ABSTAINS } else { VOTES };
         let peers = Vec::from_iter(lock(&shared.voters.abstains).keys().copied());
         for peer in peers {
             network.send(peer, Stream::Votes, frame.to_vec().into());

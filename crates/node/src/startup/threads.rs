@@ -222,7 +222,7 @@ fn start_host(
             may_vote,
             has_opening: quorate_ledger::reopen::has_opening(member.trust.genesis()),
             parameters: member.trust.genesis().parameters.clone(),
-            tuning: Tuning::default(),
+            tuning: Tuning { declines_to_lead: config.peer.decline_to_lead, ..Tuning::default() },
             nonce,
         },
         admission: machine.state().admission_control(),

@@ -8,6 +8,9 @@ use quorate_client::condition::{alarm, obstacle, why};
 use quorate_client::v1;
 use quorate_node::outdated_release;
 
+/// The phase of a finding about a member under which writes are slow.
+pub(super) const SLOW_PRIMARY: &str = "slow-primary";
+
 pub(super) fn finding(member: usize, phase: &str, cause: String, action: String) -> Finding {
     Finding { replica: Some(member), phase: phase.to_owned(), cause, action }
 }
@@ -42,8 +45,8 @@ impl Snapshot<'_> {
             "learner" => (format!("{name} does not vote: {why}"), self.learner_fix(kind)),
             "view-change" if self.voting() >= self.quorum => {
                 let cause = format!(
-                    "{name} {why}, while the others vote in an earlier view; once the maximum view \
-                     timeout has passed, the others will follow {name} into its view"
+                    "{name} {why}, while the others vote in an earlier view; they follow {name} into its \
+                     view when the primary's term ends, by default within two minutes"
                 );
                 let action = "wait: the ledger works without this replica, unless another replica fails";
                 return Some(finding(member, "left-behind", cause, action.to_owned()));
@@ -176,7 +179,7 @@ impl Snapshot<'_> {
         let mut findings = Vec::new();
         for (member, waits) in self.answered() {
             let Some(status) = &waits.status else { continue };
-            for alarm in &status.alarm_details {
+            for alarm in status.alarm_details.iter().filter(|alarm| alarm.kind != alarm::SLOW_PRIMARY) {
                 let (phase, action) = advice(&alarm.kind);
                 let cause = format!("{}: {}", self.names[member], alarm.text);
                 let action = past_obstacle(status, alarm).unwrap_or_else(|| action.to_owned());
@@ -184,6 +187,28 @@ impl Snapshot<'_> {
             }
         }
         findings
+    }
+
+    /// Reports each member under which some gateway has found writes far slower than under the others.
+    pub(super) fn of_slow_primaries(&self) -> Vec<Finding> {
+        let of_member = |(member, name): (usize, &&str)| {
+            let is_about = |alarm: &&v1::Alarm| alarm.kind == alarm::SLOW_PRIMARY && alarm.peer == *name;
+            let reports = self.answered().filter_map(|(gateway, waits)| {
+                Some((gateway, &waits.status.as_ref()?.alarm_details.iter().find(is_about)?.text))
+            });
+            let (gateways, texts): (Vec<usize>, Vec<&String>) = reports.unzip();
+            let (first, others) = gateways.split_first()?;
+            let mut cause = format!("{} reports that {}", self.names[*first], texts[0]);
+            if !others.is_empty() {
+                cause += &format!("; confirmed by {}", self.list(others));
+            }
+            let action = format!(
+                "look at the links and the load of {name}; if they cannot be better, set peer.decline-to-lead = true \
+                 in its quorate.toml, and restart it: see 'Writes are slow' in docs/operate/troubleshooting.md"
+            );
+            Some(finding(member, SLOW_PRIMARY, cause, action))
+        };
+        self.names.iter().enumerate().filter_map(of_member).collect()
     }
 
     /// Reports each replica whose client API has a TLS certificate that has expired or expires

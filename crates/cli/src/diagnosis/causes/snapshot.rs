@@ -2,7 +2,7 @@
 //! from them.
 
 use crate::diagnosis::pair::Pair;
-use crate::diagnosis::quorum::{Answered, TwoResults, Voters};
+use crate::diagnosis::quorum::{Answered, TwoResults, Voters, straddle_handover};
 use crate::diagnosis::survey::{Report, Roster, Survey};
 use futures_util::future::{join, join_all};
 use quorate_client::{Failures, GatewayError, v1};
@@ -168,6 +168,14 @@ impl<'n> Snapshot<'n> {
         });
         let answered: Vec<Answered<'_>> = answered.collect();
         Voters::count(&answered, |name| !self.stopped.contains_key(name)).present()
+    }
+
+    /// Like [`Snapshot::voting`], but takes the count of `before` if a handover has just split the answers.
+    pub(super) fn voting_since(&self, before: &Self) -> usize {
+        match straddle_handover(self.statuses()) {
+            true => self.voting().max(before.voting()),
+            false => self.voting(),
+        }
     }
 
     pub(super) fn highest_executed(&self) -> u64 {

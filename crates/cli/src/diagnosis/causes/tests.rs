@@ -356,6 +356,35 @@ fn a_learner_gets_one_piece_of_advice() {
     }
 }
 
+#[test]
+fn answers_from_both_sides_of_a_handover_count_only_if_they_stay_so() {
+    let mut split = healthy();
+    for (member, view) in [0, 0, 2, 2].into_iter().enumerate() {
+        let status = split.of(member).status.as_mut().unwrap();
+        (status.view, status.members) = (view, 4);
+    }
+    assert_eq!((split.voting_since(&healthy()), split.voting_since(&split)), (4, 2));
+    let mut one_down = healthy();
+    one_down.kill(3);
+    assert_eq!(one_down.voting_since(&healthy()), 3);
+}
+
+#[test]
+fn a_slow_primary_is_named_once_with_the_gateways_that_report_it() {
+    let mut snapshot = healthy();
+    for (gateway, peer) in [(0, "node2"), (1, "node2"), (3, "nobody")] {
+        let alarm = v1::Alarm::new(quorate_client::condition::alarm::SLOW_PRIMARY, "it is slow".to_owned());
+        let status = snapshot.of(gateway).status.as_mut().unwrap();
+        status.alarm_details.push(v1::Alarm { peer: peer.to_owned(), ..alarm });
+    }
+    assert!(snapshot.findings(Commits::Flow).is_empty(), "the gateways are not to blame");
+    let [finding] = &snapshot.of_slow_primaries()[..] else { panic!("not one finding") };
+    assert_eq!(
+        (finding.replica, &*finding.cause),
+        (Some(2), "node0 reports that it is slow; confirmed by node1")
+    );
+}
+
 /// On a slow network, a member can leave a view just before the others activate that view. The
 /// member then waits alone in the next view.
 #[test]

@@ -169,6 +169,7 @@ impl Events {
                 return self.push_once(Event { member: evidence.offender(), ..own("evidence", self.view) });
             }
             Report::LocalCheckpoint { .. }
+            | Report::TermOverdue { .. }
             | Report::HelloComplete
             | Report::Alone { .. }
             | Report::AwaitsStandby { .. }

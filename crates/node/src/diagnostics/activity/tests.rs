@@ -55,6 +55,7 @@ impl Replica {
             pool_bytes: 0,
             waiting: false,
             suspicion: None,
+            is_term_overdue: false,
             bad_service: None,
             doubted: false,
             view_timeout_ms: 0,

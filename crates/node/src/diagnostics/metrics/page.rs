@@ -22,7 +22,7 @@ fn eventful() -> Metrics {
     metrics.synced("wal", Duration::ZERO);
     metrics.outcomes([("committed", 1); 3]);
     metrics.refused("busy");
-    metrics.view_change("timeout");
+    metrics.primaries.expect(["bob"].into_iter());
     metrics.state.get_or_create(&StateLabel { state: "normal" }).set(1);
     metrics
 }

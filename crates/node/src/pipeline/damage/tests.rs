@@ -2,7 +2,7 @@ use super::*;
 use quorate_types::{Epoch, ReplicaId, View};
 
 /// A voting replica that has executed block 20. Its last checkpoint is block 16.
-fn voting() -> ReplicaStatus {
+pub(in crate::pipeline) fn voting() -> ReplicaStatus {
     let (checkpoint, executed) = (Seq::new(16), Seq::new(20));
     ReplicaStatus {
         me: ReplicaId::new(1),
