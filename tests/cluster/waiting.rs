@@ -7,6 +7,7 @@ mod current_reads;
 mod fairness;
 mod faults;
 mod forbidden_writes;
+mod handovers;
 mod health;
 pub(crate) mod held_commands;
 mod in_process;

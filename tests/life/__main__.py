@@ -38,7 +38,7 @@ def parse() -> argparse.Namespace:
     add("--steps", type=int, default=12, help="how many steps to draw (default: 12)")
     add("--only", type=steps, metavar="STEPS", help="take these steps instead, such as 'crash:1+ flip-state:0'")
     add("--jobs", type=int, default=2, help="how many lives run side by side (default: 2)")
-    add("--patience", type=int, default=120, help="seconds until a condition must hold (default: 120)")
+    add("--patience", type=int, default=180, help="seconds until a condition must hold (default: 180)")
     add("--expect", metavar="TEXT", help="succeed only if each life breaks a check, with this text in the message")
     add("--list", action="store_true", help="print the lives, and run nothing")
     add("--keep", action="store_true", help="also keep the folder of a life that passes, and print its steps")

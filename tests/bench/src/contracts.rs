@@ -156,7 +156,8 @@ async fn flood(
     plan: &Plan,
     report: &mut Report,
 ) -> Result<(), String> {
-    let (view, key, executed) = (net.view()?, Ed25519Signer::generate(), Arc::new(AtomicU64::new(0)));
+    let (before, key, executed) =
+        (net.unplanned_view_changes(), Ed25519Signer::generate(), Arc::new(AtomicU64::new(0)));
     // Dropping the set ends the flood.
     let mut hostile = JoinSet::new();
     for member in 0..MEMBERS.into() {
@@ -178,9 +179,10 @@ async fn flood(
         holders.load((4, plan.flood), &[], |client, _| call(client, "counter", "h".to_owned())),
     )?;
     drop(hostile);
-    let (views, executed) = (net.view()? - view, executed.load(Ordering::Relaxed));
+    let (views, executed) =
+        (net.unplanned_view_changes().saturating_sub(before), executed.load(Ordering::Relaxed));
     report.text += &format!(
-        "\nIn {} s, the ledger executed {executed} calls of the endless contract, with {views} view changes.\n\n\
+        "\nIn {} s, the ledger executed {executed} calls of the endless contract, with {views} unplanned view changes.\n\n\
          | honest calls meanwhile | calls/s | p50, ms | p99, ms |\n|---|---|---|---|\n",
         plan.flood
     );

@@ -131,7 +131,7 @@ enum Command {
     /// joined writes, or `quorate proxy` with etcd. `tests/bench/install-peers` builds their programs
     Peers(peers::Plan),
     /// Measure writes between members with a round trip of 80 ms, on thin and lossy links, beside etcd and
-    /// CometBFT. Fail if a view changes, a write fails, or four members use too little of their links
+    /// CometBFT. Fail if a view ends early, a write fails, or four members use too little of their links
     Wide(peers::wide::Plan),
     /// Fill ledgers with keys, and measure the costs that may grow with the number of keys: memory,
     /// startup, membership changes, checkpoints, backups, key listings and state transfer
@@ -151,13 +151,13 @@ enum Command {
     /// number of keys, if the command takes over 256 MiB above the cache, or if it shows no progress
     Reopen(reopen::Plan),
     /// Compare transfers of a token with puts. Then let one client flood an endless contract, and fail if a
-    /// view changes or an honest call fails
+    /// view ends early or an honest call fails
     Contracts(contracts::Plan),
     /// Measure this program and a released one in turns. Fail if a median is over a tenth slower than
     /// the released program's slowest run
     Speed(speed::Plan),
     /// Keep a testnet under load for a long time, and record its memory and disk usage; fail if a
-    /// view change occurs
+    /// view ends early
     Soak(soak::Plan),
     /// Execute the costliest valid blocks on a state on disk, without a testnet. Fail if one takes
     /// over 4 times the CPU time of a full block of small puts (twice, for a block of `coord`), or

@@ -306,9 +306,9 @@ impl Net<'_> {
         Ok(nodes.iter().filter(|node| node["view"].is_u64()).cloned().collect())
     }
 
-    /// The highest view of any member.
-    pub(crate) fn view(&self) -> Result<u64, String> {
-        Ok(self.members()?.iter().filter_map(|node| node["view"].as_u64()).max().unwrap_or(0))
+    /// How many views have ended before their term.
+    pub(crate) fn unplanned_view_changes(&self) -> usize {
+        support::views::unplanned(self.place.path())
     }
 
     /// The current primary, as reported by the member with the highest view.

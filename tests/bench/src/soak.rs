@@ -1,6 +1,6 @@
 //! Measures the replicas' memory and disk usage while clients send transactions at a fixed rate for
-//! a long time. The run injects no faults, so the replicas have no reason to replace the primary. A
-//! view change therefore fails the run (V11).
+//! a long time. The run injects no faults, so the replicas have no reason to replace a primary
+//! before the end of its term. Such a view change fails the run (V11).
 
 use crate::contents::Contents;
 use crate::net::Net;
@@ -56,7 +56,7 @@ struct Reading {
 /// Puts a load on a testnet at a fixed rate.
 ///
 /// # Errors
-/// Fails if a command fails, if the view changes, or if memory grows too much. Also fails if the
+/// Fails if a command fails, if a view ends early, or if memory grows too much. Also fails if the
 /// replicas' copies of the ledger differ at the end.
 pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     let duration = Duration::from_secs(plan.seconds);
@@ -71,10 +71,10 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     }
     let runtime = Runtime::new().map_err(|why| why.to_string())?;
     let contents = plan.keys.map(|keys| Contents::new(keys, 100));
-    let mut first_view = 0;
+    let mut before = 0;
     if let Some(contents) = contents {
         runtime.block_on(async { contents.fill(&net.client().await?).await })?;
-        first_view = net.view()?;
+        before = net.unplanned_view_changes();
     }
     let (seconds, rate) = (format!("{}s", duration.as_secs()), plan.rate.to_string());
     let load = ["tx", "bench", "--floor", "-c", "64", "--keys", "16", "--rate", &rate, "-d", &seconds];
@@ -94,7 +94,7 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
         Ok((report, readings))
     })?;
     drop(spinner);
-    let (view, text) = (net.view()?, text(&report, &readings));
+    let (changes, text) = (net.unplanned_view_changes().saturating_sub(before), text(&report, &readings));
     // Print the figures now, because verifying the ledgers takes minutes after a long run, and may
     // fail.
     eprintln!("{text}");
@@ -102,9 +102,9 @@ pub(crate) fn run(program: &Path, plan: &Plan) -> Result<String, String> {
     eprintln!("growth of each member's memory in the second half, MiB: {grown:+.1?}");
     let members: Vec<usize> = (0..MEMBERS).collect();
     net.verify_ledgers(&members)?;
-    if view > first_view {
-        let why = net.logged(&["suspected", "change to view"]);
-        return Err(format!("the view changed without a fault, to {view}\n{why}"));
+    if changes > 0 {
+        let why = net.logged(&["suspects", "suspicion"]);
+        return Err(format!("{changes} views ended early without a fault\n{why}"));
     }
     if contents.is_some() && !grown.iter().all(|mib| *mib < MAX_GROWTH_MIB) {
         return Err(format!("memory must grow by less than {MAX_GROWTH_MIB} MiB, but grew by {grown:+.1?}"));

@@ -4,7 +4,7 @@ use std::process::Stdio;
 use std::time::Instant;
 use support::harness::{Net, Place, all_equal, has_first_block, pause, until, words};
 use support::load::Load;
-use support::scrape;
+use support::{scrape, views};
 
 fn slow_down(net: &Net<'_>) {
     for node in 0..4 {
@@ -71,7 +71,7 @@ fn a_member_receives_its_data_once(place: &Place, lost: Lost) {
 
     let (load, start, before) = (Load::start(&net, 16), Instant::now(), received(&net, 2));
     let of = |node: usize, name: &str| net.status().1["nodes"][node][name].as_u64().unwrap_or(0);
-    let view = of(0, "view");
+    let unplanned = views::unplanned(&net.dir());
     net.succeed(&words("testnet start 3"));
     while of(0, "executed") > of(3, "executed") + 2 {
         assert!(start.elapsed().as_secs() < 180, "node3 is at block {}", of(3, "executed"));
@@ -87,7 +87,7 @@ fn a_member_receives_its_data_once(place: &Place, lost: Lost) {
     let (lacked, got) = (data + received(&net, 2) - before, received(&net, 3));
     println!("{got} bytes for {lacked}; it has caught up in {took:?}, beside {writes} writes");
     assert!((data..=1.5 * lacked).contains(&got));
-    assert_eq!(of(0, "view"), view);
+    assert_eq!(views::unplanned(&net.dir()), unplanned);
     let log = std::fs::read_to_string(net.dir().join("node3/node.log")).unwrap();
     assert_eq!(log.contains("state_installed"), lost != Lost::Blocks);
 }

@@ -24,4 +24,5 @@ pub mod shown;
 pub mod sizes;
 mod subnet;
 pub mod timing;
+pub mod views;
 pub mod writes;

@@ -34,6 +34,16 @@ impl Load {
 
     /// Like [`Load::start_at`], with a client for each of `keys`, on the testnet in `dir`.
     pub fn with_keys(dir: PathBuf, keys: Vec<Ed25519Signer>, gateways: Vec<String>) -> Self {
+        Self::paced(dir, keys, gateways, Duration::ZERO)
+    }
+
+    /// Starts one client that makes a `pause` after each write.
+    pub fn light(net: &Net<'_>, pause: Duration) -> Self {
+        let key = Ed25519Signer::read_file(&net.dir().join("keys/client.pem"), None).unwrap();
+        Self::paced(net.dir(), vec![key], Vec::new(), pause)
+    }
+
+    fn paced(dir: PathBuf, keys: Vec<Ed25519Signer>, gateways: Vec<String>, pause: Duration) -> Self {
         let (stopped, acknowledged) = (Arc::default(), keys.iter().map(|_| AtomicU64::new(0)).collect());
         let shared = (Arc::clone(&stopped), Arc::clone(&acknowledged));
         let clients = std::thread::spawn(move || {
@@ -45,7 +55,7 @@ impl Load {
                 let client = builder.connect().await.unwrap();
                 let tasks = keys.into_iter().enumerate().map(|(index, key)| {
                     let client = client.signing_as(key, Session::random());
-                    tokio::spawn(one(client, index, shared.clone()))
+                    tokio::spawn(one(client, index, pause, shared.clone()))
                 });
                 let mut receipts = Vec::new();
                 for task in tasks.collect::<Vec<_>>() {
@@ -107,7 +117,12 @@ impl Load {
 }
 
 /// Runs one client until the load is stopped. All its writes must commit.
-async fn one(client: Client, index: usize, shared: (Arc<AtomicBool>, Arc<[AtomicU64]>)) -> Vec<Receipt> {
+async fn one(
+    client: Client,
+    index: usize,
+    pause: Duration,
+    shared: (Arc<AtomicBool>, Arc<[AtomicU64]>),
+) -> Vec<Receipt> {
     let (stopped, acknowledged) = shared;
     let mut receipts = Vec::new();
     while !stopped.load(Ordering::Relaxed) {
@@ -117,6 +132,9 @@ async fn one(client: Client, index: usize, shared: (Arc<AtomicBool>, Arc<[Atomic
             other => panic!("client {index}: {other:?}"),
         }
         acknowledged[index].fetch_add(1, Ordering::Relaxed);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
     }
     receipts
 }

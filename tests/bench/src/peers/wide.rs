@@ -174,16 +174,16 @@ impl Case {
         for number in 0..6 {
             put(signers[0].clone(), key(0, number), Vec::new()).await?;
         }
-        let view = net.view()?;
+        let before = net.unplanned_view_changes();
         let write = move |client: usize, number| {
             put(signers[client % signers.len()].clone(), key(client, number), vec![b'x'; self.size])
         };
         let sample = load_after(WARM_UP, self.clients, time, &pids, write).await?;
         let bytes = scrape::total(net.place.path(), "quorate_peer_bytes_total", "received");
         eprintln!("{:.0} MB between members", bytes / 1e6);
-        if let changes @ 1.. = net.view()? - view {
+        if let changes @ 1.. = net.unplanned_view_changes().saturating_sub(before) {
             eprint!("{}", net.logged(&["suspect"]));
-            faults.push(format!("{changes} view changes"));
+            faults.push(format!("{changes} unplanned view changes"));
         }
         if members == 4 && sample.writes_per_second < self.least {
             faults.push(format!("{:.1} writes/s, not {}", sample.writes_per_second, self.least));
