@@ -6,6 +6,7 @@ mod addresses;
 mod commands;
 mod expired;
 mod lies;
+mod slow;
 mod sql;
 mod writer;
 

@@ -77,6 +77,7 @@
 //! - **How do joined writes keep their order?** `writer/queue.rs` holds a write back while
 //!   its key or topic is in flight. After an unknown or refused outcome, nothing leaves until
 //!   `writer/settle.rs` has proof that the transaction cannot execute later.
+//! - **Which gateway gets a write?** `submit/choice.rs` decides by measured waits.
 //! - **Why can a slow gateway not hold a watch?** `read/blocks.rs` lets another gateway race
 //!   against it. `gateways/meter.rs` tells a slow link from a stalled answer.
 //! - **How do a client's watches share one subscription?** See `read/following.rs`.

@@ -1,6 +1,7 @@
 //! Submits signed transactions and obtains their proven outcomes.
 
 mod backlog;
+mod choice;
 mod denial;
 mod not_committed;
 mod outcome;

@@ -91,8 +91,8 @@ func (l *liar) script(request, answer lie) script {
 		},
 		answer: func(c *call, m message) message {
 			if c.method == "GetStatus" {
-				// Clients prefer the primary of the highest view.
-				m = m.withUint(statusView, farAhead).withUint(statusActive, 1).withUint(statusPrimary, m.uint(statusMember))
+				// Clients begin with their first gateway if it poses as the primary.
+				m = m.withUint(statusMember, m.uint(statusPrimary))
 			}
 			return answer(l, c, m)
 		},

@@ -74,7 +74,7 @@ const (
 	provenLeaves, leafValue                               = 4, 1
 	getStateLeaves, stateMessage                          = 2, 1
 	getMarkNonce, markEpoch, markExecuted, markSignature  = 1, 2, 3, 4
-	statusMember, statusLedger, statusView, statusActive  = 2, 3, 7, 8
+	statusMember, statusLedger                            = 2, 3
 	statusPrimary                                         = 9
 )
 

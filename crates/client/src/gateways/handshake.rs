@@ -57,7 +57,7 @@ impl Handshake {
             clock.observe_reported(time);
         }
         Ok(Self {
-            preferred: preferred(&of_ledger),
+            preferred: preferred(&of_ledger, quorums.weak()),
             answered: of_ledger.iter().map(|(index, _)| *index).collect(),
             epoch: statuses().map(|status| status.epoch).max().unwrap_or(0),
             clock,
@@ -128,18 +128,20 @@ fn no_gateway(gateways: &[Gateway], answers: Answers, trust: &TrustRoot) -> Clie
     }
 }
 
-/// Chooses the gateway to ask first. Prefers the primary, because any other gateway must forward
-/// transactions to it. If the primary is not ready (its state is not `normal`), picks the first
-/// ready gateway in `of_ledger`. If no gateway is ready, picks the first one. A gateway may lie
-/// about the primary, but a wrong choice only makes the client slower.
-fn preferred(of_ledger: &[(usize, &v1::Status)]) -> usize {
-    let statuses = of_ledger.iter().map(|(_, status)| *status);
-    let newest = statuses.filter(|status| status.active).max_by_key(|status| status.view);
-    let primary = newest.map(|status| status.primary);
-    let ready = |status: &v1::Status| status.state == "normal";
-    let ready_primary = of_ledger.iter().find(|(_, status)| Some(status.member) == primary && ready(status));
-    let first_ready = of_ledger.iter().find(|(_, status)| ready(status));
-    ready_primary.or(first_ready).or(of_ledger.first()).map_or(0, |(index, _)| *index)
+/// Chooses the gateway to begin with, until the client has measured waits. That is the primary's, which need not
+/// forward transactions, if so many `witnesses` name it, and only one ready gateway claims to be it. Otherwise it is
+/// the first ready gateway, or the first of all.
+fn preferred(of_ledger: &[(usize, &v1::Status)], witnesses: usize) -> usize {
+    let claims = || {
+        of_ledger.iter().filter(|(_, status)| status.active).map(|(_, status)| (status.view, status.primary))
+    };
+    let newest = claims().filter(|claim| claims().filter(|other| other == claim).count() >= witnesses).max();
+    let primary = newest.map(|(_, primary)| primary);
+    let ready = || of_ledger.iter().filter(|(_, status)| status.state == "normal");
+    match ready().filter(|(_, status)| Some(status.member) == primary).collect::<Vec<_>>()[..] {
+        [(only, _)] => *only,
+        _ => ready().next().or(of_ledger.first()).map_or(0, |(index, _)| *index),
+    }
 }
 
 #[cfg(test)]

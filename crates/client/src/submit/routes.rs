@@ -1,6 +1,7 @@
 //! Chooses the gateways to which a transaction is sent. The client prefers one gateway, and
 //! normally tries that gateway first (C2).
 
+use super::choice::Pick;
 use quorate_api::{transaction_to, v1};
 use quorate_types::{ErrorCode, SignedTransaction, TransactionResult};
 use std::collections::BTreeMap;
@@ -71,6 +72,7 @@ pub(crate) struct Attempts {
     /// attempt.
     pub(crate) counts: BTreeMap<usize, u32>,
     pub(crate) started: Instant,
+    pub(crate) pick: Pick,
     /// The time of the next attempt, in which the client sends the transaction to an additional
     /// gateway.
     pub(crate) next: Instant,
@@ -82,7 +84,7 @@ pub(crate) struct Attempts {
 }
 
 impl Attempts {
-    pub(crate) fn new(transaction: Arc<SignedTransaction>, delay: Duration) -> Self {
+    pub(crate) fn new(transaction: Arc<SignedTransaction>, pick: Pick, delay: Duration) -> Self {
         let now = Instant::now();
         Self {
             transaction,
@@ -91,6 +93,7 @@ impl Attempts {
             forbidden: BTreeMap::new(),
             counts: BTreeMap::new(),
             started: now,
+            pick,
             next: now,
             delay,
             problem: "no gateway has answered".to_owned(),

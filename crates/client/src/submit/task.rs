@@ -4,6 +4,7 @@
 //! A transaction goes to one gateway first, and then to others until an outcome arrives (C2). All
 //! gateways get the same bytes, so the transaction is executed at most once.
 
+use super::choice::Choice;
 use super::denial::Denial;
 use super::denial::forbidden_result;
 use super::outcome::Outcome;
@@ -31,15 +32,8 @@ const FIRST_DELAY_LATENCIES: u32 = 8;
 /// A client's first transaction waits only [`MIN_FIRST_DELAY`] if its payload is at most this large. A command
 /// sends no other, so it would never learn that its gateway is slow, as one with a slow disk is.
 const CHEAP_COPY_BYTES: usize = 4096;
-/// One in this many transactions is a sample: the client sends it to a non-preferred gateway first.
-/// Comparing latencies then shows whether the preferred gateway delays transactions. Samples also
-/// help to detect a faulty primary. When the preferred gateway is the primary, each sample goes to
-/// a backup. The backup can then notice if the primary does not order the sample (V12).
-const SAMPLING_RATIO: u64 = 16;
-/// The shortest time between two samples. A sample is a transaction that goes first to a gateway
-/// other than the preferred one. The client limits samples because they cost more: a sample usually
-/// goes to a backup, which must forward it to the primary.
-const SAMPLING_INTERVAL: Duration = Duration::from_millis(50);
+/// A sample also goes to the preferred gateway after twice the usual time and this much, so a dead gateway costs little.
+const SAMPLE_GRACE: Duration = Duration::from_millis(20);
 /// The longest pause that a gateway can request when it refuses a transaction.
 const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 /// How long the client keeps retrying when gateways answer `NumberOutsideWindow`. A lagging gateway
@@ -80,18 +74,10 @@ pub(crate) struct SubmitTask {
     routes: Vec<Route>,
     /// The submissions of each transaction. Several callers may submit the same transaction.
     submissions: HashMap<TransactionId, Vec<Submission>>,
-    preferred: usize,
-    /// The gateway that was preferred first, usually the primary. Any other one must forward each transaction.
-    home: usize,
+    choice: Choice,
     /// The smoothed time from the first attempt to the outcome. A gateway that is asked second seems faster.
     usual: Duration,
-    /// How many transactions were submitted so far.
-    submitted: u64,
-    /// How many samples the client has sent. A sample is a transaction that the client uses to
-    /// measure another gateway's latency (see [`SAMPLING_RATIO`]). `next_sample` is the earliest
-    /// time for the next sample.
-    samples: u64,
-    next_sample: Instant,
+    has_submitted: bool,
 }
 
 impl SubmitTask {
@@ -108,12 +94,9 @@ impl SubmitTask {
             trust,
             routes,
             submissions: HashMap::new(),
-            preferred,
-            home: preferred,
+            choice: Choice::new(preferred),
             usual: Duration::ZERO,
-            submitted: 0,
-            samples: 0,
-            next_sample: Instant::now(),
+            has_submitted: false,
         }
     }
 
@@ -169,9 +152,9 @@ impl SubmitTask {
             }
         }
         let moved: Vec<Option<usize>> = urls.iter().map(|url| self.index_of(url)).collect();
-        for index in [&mut self.preferred, &mut self.home] {
-            *index = moved.get(*index).copied().flatten().unwrap_or(*index) % self.routes.len().max(1);
-        }
+        let preferred = self.choice.preferred();
+        self.choice
+            .prefer(moved.get(preferred).copied().flatten().unwrap_or(preferred) % self.routes.len().max(1));
         for Submission { attempts, .. } in self.submissions.values_mut().flatten() {
             attempts.renumber(&moved);
         }
@@ -180,18 +163,20 @@ impl SubmitTask {
     fn on_command(&mut self, command: Command) {
         match command {
             Command::Submit { id, transaction, reply } => {
-                let is_cheap =
-                    self.submitted == 0 && transaction.transaction.payload.len() <= CHEAP_COPY_BYTES;
-                let mut attempts = Attempts::new(transaction, self.first_delay());
-                let first = self.first_gateway();
-                attempts.send_to_another(&mut self.routes, first);
+                let is_first = !std::mem::replace(&mut self.has_submitted, true);
+                let is_cheap = is_first && transaction.transaction.payload.len() <= CHEAP_COPY_BYTES;
+                let pick = self.choice.pick(self.routes.len(), Instant::now());
+                let mut attempts = Attempts::new(transaction, pick, self.first_delay());
+                attempts.send_to_another(&mut self.routes, pick.gateway);
                 if is_cheap {
                     attempts.next = attempts.next.min(attempts.started + MIN_FIRST_DELAY);
                 }
-                // A standby watches nobody, and may be away for long. So in a pair, no transaction
-                // waits for the gateway that it samples.
-                if first != self.preferred && self.trust.root().members().is_pair() {
-                    attempts.send_to_another(&mut self.routes, self.preferred);
+                if pick.is_sample && self.trust.root().members().is_pair() {
+                    // A standby watches nobody, and may be away for long. So in a pair, no transaction
+                    // waits for the gateway that it samples.
+                    attempts.send_to_another(&mut self.routes, self.choice.preferred());
+                } else if pick.is_sample {
+                    attempts.next = attempts.next.min(attempts.started + self.usual * 2 + SAMPLE_GRACE);
                 }
                 self.submissions.entry(id).or_default().push(Submission { attempts, reply });
             }
@@ -225,7 +210,7 @@ impl SubmitTask {
                         (0..self.routes.len()).filter(|other| !attempts.refused.contains_key(other));
                     match willing.map(|other| self.routes[other].avoid_until).min() {
                         Some(first) if first > Instant::now() => attempts.next = first,
-                        _ => attempts.send_to_another(&mut self.routes, self.preferred),
+                        _ => attempts.send_to_another(&mut self.routes, self.choice.preferred()),
                     }
                 }
             }
@@ -239,7 +224,7 @@ impl SubmitTask {
                 if !attempts.waiting.is_empty() {
                     attempts.problem = "the gateways asked so far have not answered yet".to_owned();
                 }
-                attempts.send_to_another(&mut self.routes, self.preferred);
+                attempts.send_to_another(&mut self.routes, self.choice.preferred());
             }
         }
     }
@@ -269,7 +254,11 @@ impl SubmitTask {
         match outcome_from(receipt, &self.trust, &first.attempts.transaction, id, supersedes) {
             Ok(outcome) => {
                 let now = Instant::now();
-                self.usual = (self.usual * 3 + (now - first.attempts.started)) / 4;
+                let (pick, wait) = (first.attempts.pick, now - first.attempts.started);
+                self.usual = (self.usual * 3 + wait) / 4;
+                // A gateway that was not asked must not make the one that was look slow.
+                let answered = if first.attempts.counts.contains_key(&index) { index } else { pick.gateway };
+                self.choice.record(pick, answered, wait, self.submissions.len());
                 // Record the latency of the gateway that answered. For a gateway that has not
                 // answered, the time waited so far is a lower bound on its latency. Record that
                 // bound only if it exceeds the gateway's known latency.
@@ -280,7 +269,6 @@ impl SubmitTask {
                         route.record_latency(sample);
                     }
                 }
-                self.prefer_the_fastest(index);
                 self.finish(id, (outcome, None));
             }
             Err(why) => {
@@ -289,7 +277,7 @@ impl SubmitTask {
                 for Submission { attempts, .. } in self.submissions.get_mut(&id).into_iter().flatten() {
                     attempts.waiting.remove(&index);
                     attempts.problem.clone_from(&why);
-                    attempts.send_to_another(&mut self.routes, self.preferred);
+                    attempts.send_to_another(&mut self.routes, self.choice.preferred());
                 }
             }
         }
@@ -367,7 +355,7 @@ impl SubmitTask {
             self.finish(id, (Outcome::Refused { id, code, gateways }, agreed));
         } else {
             for Submission { attempts, .. } in self.submissions.get_mut(&id).into_iter().flatten() {
-                attempts.send_to_another(&mut self.routes, self.preferred);
+                attempts.send_to_another(&mut self.routes, self.choice.preferred());
             }
         }
     }
@@ -382,43 +370,9 @@ impl SubmitTask {
         fastest.map_or(MAX_FIRST_DELAY, delay)
     }
 
-    /// Chooses the first gateway for the next transaction. Normally returns the preferred gateway,
-    /// but occasionally returns another in order to measure that gateway's latency.
-    fn first_gateway(&mut self) -> usize {
-        self.submitted += 1;
-        let others = self.routes.len() as u64 - 1;
-        let now = Instant::now();
-        if others == 0 || !self.submitted.is_multiple_of(SAMPLING_RATIO) || now < self.next_sample {
-            return self.preferred;
-        }
-        self.next_sample = now + SAMPLING_INTERVAL;
-        self.samples += 1;
-        let step = 1 + self.samples % others;
-        (self.preferred + usize::try_from(step).unwrap_or(0)) % self.routes.len()
-    }
-
-    /// Switches to the fastest gateway if it is more than twice as fast as the preferred one. One slow block
-    /// can cause that, so the client returns home once that gateway has `answered`, and is no slower.
-    fn prefer_the_fastest(&mut self, answered: usize) {
-        let latency = |route: &Route| route.latency.unwrap_or(Duration::MAX);
-        let home = &self.routes[self.home];
-        if answered == self.home
-            && home.invalid_answers == 0
-            && latency(home) <= latency(&self.routes[self.preferred])
-        {
-            self.preferred = self.home;
-        }
-        let honest = self.routes.iter().enumerate().filter(|(_, route)| route.invalid_answers == 0);
-        if let Some((fastest, route)) = honest.min_by_key(|(_, route)| latency(route))
-            && latency(route).saturating_mul(2) < latency(&self.routes[self.preferred])
-        {
-            self.preferred = fastest;
-        }
-    }
-
     fn prefer_another_than(&mut self, index: usize) {
-        if self.preferred == index {
-            self.preferred = best(&self.routes, index, |_| true).unwrap_or(index);
+        if self.choice.preferred() == index {
+            self.choice.prefer(best(&self.routes, index, |_| true).unwrap_or(index));
         }
     }
 

@@ -26,3 +26,21 @@ fn a_client_whose_clock_may_be_wrong_waits_for_a_quorum() {
     assert!(!enough(&[apart, NOW_MS], 4));
     assert!(enough(&[apart, apart, apart], 4));
 }
+
+#[test]
+fn a_client_begins_at_the_primary_and_not_where_one_gateway_says() {
+    let begins = |claims: [(u32, u64, u32); 4]| {
+        let statuses = claims.map(|(member, view, primary)| v1::Status {
+            member,
+            view,
+            primary,
+            active: true,
+            state: "normal".to_owned(),
+            ..Default::default()
+        });
+        preferred(&Vec::from_iter(statuses.iter().enumerate()), 2)
+    };
+    assert_eq!(begins([(0, 2, 2), (1, 2, 2), (2, 2, 2), (3, 2, 2)]), 2);
+    assert_eq!(begins([(0, 2, 2), (1, 2, 2), (2, 2, 2), (3, 99, 3)]), 2, "it claims a later view");
+    assert_eq!(begins([(0, 2, 2), (2, 2, 2), (2, 2, 2), (3, 2, 2)]), 0, "it poses as the primary");
+}

@@ -22,7 +22,7 @@ pub(crate) fn attempts() -> Attempts {
         payload: Vec::new(),
     };
     let signed = SignedTransaction { transaction, signature: Signature([0; 64]) };
-    Attempts::new(Arc::new(signed), Duration::from_secs(1))
+    Attempts::new(Arc::new(signed), Pick::default(), Duration::from_secs(1))
 }
 
 /// Every gateway must be tried once before any is tried twice. Without this rule, a gateway that

@@ -23,37 +23,36 @@ async fn c2_a_repeated_refusal_does_not_delay_the_next_attempt() {
     assert_eq!(task.submissions[&id][0].attempts.next, next);
 }
 
-/// The client normally sends a transaction to its preferred gateway first. Now and then it starts
-/// with another gateway, to sample that gateway's latency. Every gateway must get such samples,
-/// even if transactions come at a steady rate.
-#[tokio::test]
-async fn v12_samples_go_to_every_other_gateway() {
-    let (routes, _waiting) = routes(4);
-    let mut task = task(routes);
-    let mut asked = std::collections::BTreeSet::new();
-    for _ in 0..3 {
-        task.next_sample = Instant::now();
-        asked.extend((0..3 * SAMPLING_RATIO).map(|_| task.first_gateway()));
+/// Makes the next transaction a sample.
+fn rest(task: &mut SubmitTask) {
+    for _ in 0..16 {
+        let pick = task.choice.pick(task.routes.len(), Instant::now());
+        task.choice.record(pick, pick.gateway, Duration::from_millis(5), 1);
     }
-    assert_eq!(asked.len(), 4);
+    (task.usual, task.has_submitted) = (Duration::from_millis(5), true);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sample_does_not_wait_long_for_a_silent_gateway() {
+    let (routes, mut waiting) = routes(4);
+    let mut task = task(routes);
+    rest(&mut task);
+    let (id, transaction) = (TransactionId([1; 32]), attempts().transaction);
+    task.on_command(Command::Submit { id, transaction, reply: oneshot::channel().0 });
+    assert!(waiting[1].try_recv().is_ok() && waiting[0].try_recv().is_err());
+    tokio::time::advance(Duration::from_millis(30)).await;
+    task.on_tick();
+    assert!(waiting[0].try_recv().is_ok());
 }
 
 #[tokio::test]
-async fn a_client_returns_to_the_primary_after_a_slow_block() {
+async fn a_client_leaves_a_gateway_at_once_that_fails_or_lies() {
     let (routes, _waiting) = routes(4);
     let mut task = task(routes);
-    let answer = |task: &mut SubmitTask, gateway: usize, ms| {
-        task.routes[gateway].latency = Some(Duration::from_millis(ms));
-        task.prefer_the_fastest(gateway);
-        task.preferred
-    };
-    let answers = [(0, 4), (1, 5), (0, 11), (0, 6), (0, 5)];
-    assert_eq!(answers.map(|(gateway, ms)| answer(&mut task, gateway, ms)), [0, 0, 1, 1, 0]);
     task.on_closed(0, "it is down");
-    let other = task.preferred;
-    assert_ne!(answer(&mut task, other, 6), 0, "its old latency proves nothing");
-    task.on_invalid_answer(0);
-    assert_ne!(answer(&mut task, 0, 1), 0);
+    assert_eq!(task.choice.preferred(), 1);
+    task.on_invalid_answer(1);
+    assert_eq!(task.choice.preferred(), 2);
 }
 
 /// A submission ends when enough gateways refuse it for the same reason. It also ends when all
@@ -183,7 +182,7 @@ async fn a_small_first_transaction_does_not_wait_long_for_a_slow_gateway() {
 async fn p3_a_sample_in_a_pair_also_goes_to_the_preferred_gateway() {
     let (routes, mut waiting) = routes(2);
     let mut task = SubmitTask::new(routes, 0, Arc::new(Trust::new(crate::read::pair_root())));
-    task.submitted = SAMPLING_RATIO - 1;
+    rest(&mut task);
     let (id, transaction) = (TransactionId([1; 32]), attempts().transaction);
     task.on_command(Command::Submit { id, transaction, reply: oneshot::channel().0 });
     assert!(waiting.iter_mut().all(|route| route.try_recv().is_ok()));
