@@ -1,6 +1,7 @@
 //! These tests measure times or rates, so each runs alone.
 
 mod budgets;
+mod costly;
 mod http;
 mod old_image;
 mod rates;

@@ -48,6 +48,9 @@ pub struct ExecutedBlock {
     pub oversized_leaf: Option<OversizedLeaf>,
     /// The calls of contracts, in order.
     pub contract_calls: Vec<ContractCall>,
+    /// What each transaction in [`SealedBlock::consumed`] cost, in about microseconds (C6). Replicas count
+    /// lookups, changes, bytes and fuel, but no block records them.
+    pub costs: Vec<u32>,
 }
 
 /// A transaction that has reached a contract. All replicas count the same fuel, but no block records it.

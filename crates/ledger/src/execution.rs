@@ -47,6 +47,8 @@ pub(crate) struct BlockEffects {
     pub(crate) blind_puts: BlindPuts,
     pub(crate) panics: Vec<ApplicationPanic>,
     pub(crate) contract_calls: Vec<ContractCall>,
+    /// What each transaction in `consumed` cost.
+    pub(crate) costs: Vec<u32>,
 }
 
 pub(crate) struct BlockExecution<'a> {
@@ -76,6 +78,7 @@ pub(crate) struct BlockExecution<'a> {
     /// `None` if the rules have no contracts.
     reserves: Option<Reserves<'a>>,
     contract_calls: Vec<ContractCall>,
+    costs: Vec<u32>,
     /// Gets the writes of each transaction, if it is set.
     pub(crate) trace: Option<&'a mut Trace>,
 }
@@ -120,6 +123,7 @@ impl<'a> BlockExecution<'a> {
             panics: Vec::new(),
             reserves: active.ledger.contracts.map(|rules| Reserves::new(before.leaves(), rules, time)),
             contract_calls: Vec::new(),
+            costs: Vec::new(),
             trace: None,
         }
     }
@@ -165,6 +169,8 @@ impl<'a> BlockExecution<'a> {
     /// A15: runs a transaction that has used up its number, unless its sender has exhausted its
     /// budget. Charges the sender in either case.
     fn run_and_charge(&mut self, id: TransactionId, signed: &SignedTransaction) -> TransactionResult {
+        // The block's own work so far is nobody's cost.
+        self.state.meter.take();
         let transaction = &signed.transaction;
         let allowance = self.budgets.allowance(transaction);
         let (execution, put_cost) = if allowance.is_some_and(|allowance| allowance.is_exhausted()) {
@@ -175,6 +181,8 @@ impl<'a> BlockExecution<'a> {
             self.run(id, signed)
         };
         let (Execution::Committed { output } | Execution::Failed { output, .. }) = &execution;
+        self.state.meter.store(output.len());
+        self.costs.push(self.state.meter.take());
         let is_free = mutant(Mutant::FreeFailures) && matches!(execution, Execution::Failed { .. });
         if let Some(allowance) = allowance.filter(|_| !is_free) {
             self.budgets.charge(
@@ -254,6 +262,7 @@ impl<'a> BlockExecution<'a> {
         let (execution, fuel) = reserves.lend(before.client(&transaction.sender), |fuel| {
             caller.call((name, context), (&transaction.payload, fuel), &mut namespace)
         });
+        self.state.meter.burn(fuel);
         self.contract_calls.push(ContractCall { index: context.index, fuel });
         let written = (namespace.put_cost, namespace.into_changes());
         self.conclude(execution, written)
@@ -266,6 +275,7 @@ impl<'a> BlockExecution<'a> {
         if matches!(execution, Execution::Failed { .. }) {
             return (execution, 0);
         }
+        changes.sizes().for_each(|bytes| self.state.meter.change(bytes));
         match &mut self.trace {
             Some(trace) => {
                 let index = u32::try_from(self.results.len()).unwrap_or(u32::MAX);
@@ -309,8 +319,18 @@ impl<'a> BlockExecution<'a> {
             reserves.write_to(&mut self.state);
         }
         let (changes, tails) = self.state.into_changes()?;
-        let Self { results, consumed, blind_puts, panics, contract_calls, .. } = self;
-        Ok(BlockEffects { results, consumed, changes, tails, sweeps, blind_puts, panics, contract_calls })
+        let Self { results, consumed, blind_puts, panics, contract_calls, costs, .. } = self;
+        Ok(BlockEffects {
+            results,
+            consumed,
+            changes,
+            tails,
+            sweeps,
+            blind_puts,
+            panics,
+            contract_calls,
+            costs,
+        })
     }
 }
 

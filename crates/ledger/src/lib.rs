@@ -44,6 +44,7 @@ mod genesis;
 mod governance;
 mod leaves;
 pub mod machine;
+mod meter;
 pub mod namespace;
 mod opening_mark;
 pub mod panics;

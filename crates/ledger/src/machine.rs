@@ -278,6 +278,7 @@ impl Machine {
             blind_puts,
             panics,
             contract_calls,
+            costs,
         } = effects;
         let transactions = || batch.iter().flat_map(|batch| batch.transactions());
         let transactions_tree =
@@ -346,6 +347,7 @@ impl Machine {
             panics,
             oversized_leaf,
             contract_calls,
+            costs,
         }))
     }
 

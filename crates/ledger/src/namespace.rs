@@ -7,6 +7,7 @@ mod searches;
 
 use crate::error::Refused;
 use crate::leaves::Leaves;
+use crate::meter::Meter;
 use crate::roles::{ClientRights, first_key, role_names};
 use crate::trace::{Write, Writes};
 use crate::versions::ActiveRules;
@@ -54,6 +55,8 @@ pub(crate) struct BlockState<'a> {
     pub(crate) prunings: BTreeSet<PublicKey>,
     /// How many modules the block has checked (W3).
     pub(crate) checked_modules: Cell<usize>,
+    /// What the running transaction has cost so far.
+    pub(crate) meter: Meter,
 }
 
 impl<'a> BlockState<'a> {
@@ -70,6 +73,7 @@ impl<'a> BlockState<'a> {
             refused: RefCell::default(),
             prunings: BTreeSet::new(),
             checked_modules: Cell::new(0),
+            meter: Meter::default(),
         }
     }
 
@@ -144,6 +148,7 @@ impl<'a> BlockState<'a> {
             .range(Key::from(prefix.to_vec())..)
             .take_while(|(key, _)| key.starts_with(prefix));
         found.extend(changed.map(|(key, value)| (key.to_vec(), value.clone())));
+        found.keys().for_each(|key| self.meter.look_up(key));
         found.retain(|_, value| value.is_some());
         found
     }
@@ -338,6 +343,7 @@ impl<'a> Namespace<'a> {
 
     /// Like [`BlockState::find`], but also returns the new end of the value, if it has one.
     fn find(&self, key: &Key, reads_large: bool) -> Option<(Glimpse, Option<&Tail>)> {
+        self.block.meter.look_up(key);
         let own_tail = self.changes.tail(key);
         match self.changes.get(key) {
             Some(changed) => Some((Glimpse::of(changed.clone()?), own_tail)),
@@ -360,6 +366,7 @@ impl<'a> Namespace<'a> {
 
     /// The value that `glimpse` of `key` saw, even if the transaction has changed the key since.
     pub(crate) fn value_of(&self, key: &[u8], glimpse: &Glimpse) -> Arc<[u8]> {
+        self.block.meter.read(glimpse.outline.length);
         glimpse.value.clone().unwrap_or_else(|| self.stored(&self.full_key(key)))
     }
 
@@ -379,6 +386,7 @@ impl<'a> Namespace<'a> {
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
         let (found, tail) = self.find(&self.full_key(key), true)?;
+        self.block.meter.read(found.outline.length);
         Some(with_tail(found.value?, tail))
     }
 
@@ -389,6 +397,8 @@ impl<'a> Namespace<'a> {
         let key = self.full_key(key);
         let is_unchanged = !self.changes.has_changed(&key) && !self.block.changes.has_changed(&key);
         let Some(puts) = self.blind_puts.as_mut().filter(|_| is_unchanged) else { return false };
+        // Whether a put is blind depends on the cache, so it costs the lookup all the same.
+        self.block.meter.look_up(&key);
         puts.push((key.into_bytes(), flag_offset));
         true
     }
@@ -426,6 +436,7 @@ impl<'a> Namespace<'a> {
         let is_own = || self.changes.get(&key).is_some();
         let tail = self.changes.tail(&key).or_else(|| self.block.changes.tail(&key).filter(|_| !is_own()));
         let value = with_tail(written.unwrap_or_else(|| self.stored(&key)), tail);
+        self.block.meter.read(value.len());
         Some((self.own_key(key), value))
     }
 
@@ -435,6 +446,7 @@ impl<'a> Namespace<'a> {
     }
 
     fn first(&self, from: &[u8]) -> Option<Found> {
+        self.block.meter.look_up(from);
         let found = self.changes.first(&self.full_key(from), |from| self.block.first(from));
         found.filter(|(key, _)| key.starts_with(&self.prefix))
     }

@@ -58,6 +58,9 @@ pub struct ExecutedSlot {
     /// The sender, session and number of each transaction that used up its number in this block, in
     /// the block's order. No other transaction can be executed under those numbers (C1).
     pub consumed: Vec<TransactionNonce>,
+    /// What each transaction in `consumed` cost, in microseconds by the ledger's count (C6). Where the list
+    /// ends early, the estimates hold.
+    pub costs: Vec<u32>,
     /// The ledger time, if any, at which a block is due even without new transactions (K6). After a
     /// membership change, this field also holds the epoch's last slot (G1).
     pub pending_work: PendingWork,

@@ -140,6 +140,8 @@ pub(crate) struct Cluster {
     pub(crate) change: Option<(Seq, Seq)>,
     /// Batches that wait for [`Cluster::execute_next`]. `None` if execution is immediate.
     pub(crate) held: Option<VecDeque<Handed>>,
+    /// What execution reports as the cost of a request.
+    pub(crate) cost: fn(&SignedTransaction) -> u32,
     cache: Cache,
 }
 
@@ -197,6 +199,7 @@ impl Cluster {
             sent: Vec::new(),
             change: None,
             held: None,
+            cost: |_| 0,
             cache: Cache::new(1 << 14),
         };
         for member in 0..n {
@@ -335,14 +338,14 @@ impl Cluster {
             transaction_count: 0,
         };
         let header_hash = quorate_crypto::header_hash(&header);
-        let consumed = batch
+        let (consumed, costs) = batch
             .iter()
             .flat_map(|batch| batch.batch().transactions.iter())
-            .map(|signed| signed.transaction.nonce())
-            .collect();
+            .map(|signed| (signed.transaction.nonce(), (self.cost)(signed)))
+            .unzip();
         node.blocks.push((header, header_hash, batch));
         let pending_work = PendingWork { obligation: None, closes: closes(self.change, seq) };
-        let execution = ExecutedSlot { seq, header_hash, time, consumed, pending_work };
+        let execution = ExecutedSlot { seq, header_hash, time, consumed, costs, pending_work };
         let _ = self.input(member, Input::Executed(execution));
     }
 

@@ -505,8 +505,14 @@ impl Node {
         self.blocks.push((header, hash));
         let transactions = batch.iter().flat_map(|batch| &batch.batch().transactions);
         let consumed = transactions.map(|signed| signed.transaction.nonce()).collect();
-        let execution =
-            ExecutedSlot { seq, header_hash: hash, time, consumed, pending_work: PendingWork::default() };
+        let execution = ExecutedSlot {
+            seq,
+            header_hash: hash,
+            time,
+            consumed,
+            costs: Vec::new(),
+            pending_work: PendingWork::default(),
+        };
         self.turn(context, Input::Executed(execution));
     }
 

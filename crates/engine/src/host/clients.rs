@@ -260,6 +260,7 @@ impl<S: Signer> Host<S> {
             header_hash: block.header_hash,
             time: block.header.time,
             consumed: block.consumed.clone(),
+            costs: block.costs.clone(),
             pending_work: block.pending_work,
         };
         self.recent.add(block.sealed.clone());

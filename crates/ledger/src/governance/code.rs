@@ -94,6 +94,7 @@ impl GovernanceCall<'_> {
             return Err(ContractRefusal::TooManyChecks);
         }
         state.checked_modules.update(|count| count + 1);
+        state.meter.check(module.bytes.into());
         let is_too_new = checked(module, state)?.has_later_imports() && !rules.has_messages;
         if is_too_new { Err(ContractRefusal::BadModule) } else { Ok(()) }
     }

@@ -50,6 +50,14 @@ impl Layer {
         self.written.keys().chain(&self.removed).chain(self.tails.keys())
     }
 
+    /// How many bytes each change stores. A new end rewrites the whole value.
+    pub(crate) fn sizes(&self) -> impl Iterator<Item = usize> {
+        let written =
+            self.written.iter().map(|(key, value)| key.len() + value.as_deref().map_or(0, <[u8]>::len));
+        let rewritten = self.tails.iter().map(|(key, tail)| key.len() + tail.kept);
+        written.chain(rewritten).chain(self.removed.iter().map(|key| key.len()))
+    }
+
     pub(super) fn set(&mut self, key: Key, value: Option<Arc<[u8]>>) {
         self.tails.remove(&key);
         if value.is_some() || StateKey::is_own(&key) {

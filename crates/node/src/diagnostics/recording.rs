@@ -32,12 +32,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 pub mod show;
 
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 /// Signatures in the order in which they were made.
 type Signatures = Arc<Mutex<VecDeque<Signature>>>;
 
-type Executed = (Seq, Digest, LedgerTime, Vec<TransactionNonce>, PendingWork);
+type Executed = (Seq, Digest, LedgerTime, Vec<TransactionNonce>, Vec<u32>, PendingWork);
 type RecordedInstall = (Seq, Digest, LedgerTime, PendingWork, BlockCertificate);
 /// The data with which a replica started. The first tuple holds, in order: the format version, the
 /// genesis file, (epoch, members), (this member's id, its flags), the nonce, and the
@@ -203,8 +203,9 @@ fn input_frame(now: Now, input: &Input) -> InputFrame {
         Input::PrimaryHeard => (PRIMARY_HEARD, Vec::new()),
         Input::PeerConnected { peer } => (PEER_CONNECTED, encode(peer)),
         Input::Executed(execution) => {
-            let ExecutedSlot { seq, header_hash, time, consumed, pending_work } = execution;
-            let executed: Executed = (*seq, *header_hash, *time, consumed.clone(), *pending_work);
+            let ExecutedSlot { seq, header_hash, time, consumed, costs, pending_work } = execution;
+            let executed: Executed =
+                (*seq, *header_hash, *time, consumed.clone(), costs.clone(), *pending_work);
             (EXECUTED, encode(&executed))
         }
         Input::SendersRemoved(senders) => (SENDERS_REMOVED, encode(senders)),
@@ -440,11 +441,11 @@ impl Replayer {
             PRIMARY_HEARD => ("a primary that is heard", Input::PrimaryHeard),
             PEER_CONNECTED => ("a connection", Input::PeerConnected { peer: decode(payload).map_err(text)? }),
             EXECUTED => {
-                let (seq, header_hash, time, consumed, pending_work): Executed =
+                let (seq, header_hash, time, consumed, costs, pending_work): Executed =
                     decode(payload).map_err(text)?;
                 (
                     "an execution",
-                    Input::Executed(ExecutedSlot { seq, header_hash, time, consumed, pending_work }),
+                    Input::Executed(ExecutedSlot { seq, header_hash, time, consumed, costs, pending_work }),
                 )
             }
             SENDERS_REMOVED => ("removed senders", Input::SendersRemoved(decode(payload).map_err(text)?)),

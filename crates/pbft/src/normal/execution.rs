@@ -17,7 +17,7 @@ impl<S: Signer> Replica<S> {
     /// # Panics
     /// If the block does not directly follow the previously executed block (N9).
     pub(crate) fn on_executed(&mut self, now: Now, execution: ExecutedSlot, out: &mut Outbox) -> Verdict {
-        let ExecutedSlot { seq, header_hash, time, consumed, pending_work } = execution;
+        let ExecutedSlot { seq, header_hash, time, consumed, costs, pending_work } = execution;
         let waiting = self.pool.len();
         self.progress.execute(seq, time);
         self.headers.insert(seq, header_hash);
@@ -25,16 +25,18 @@ impl<S: Signer> Replica<S> {
         self.presence.note_block(now.monotonic);
         self.apply_pending_work(pending_work, out);
         self.batch_timer.note_executed(self.pool.count_under_way());
-        if let Some(batch) = self.pool.batch_of(seq) {
+        if let Some((batch, committed)) = self.pool.batch_of(seq) {
             // C6: behind a backlog, a key's next request takes longer to appear.
             let horizons = if self.progress.committed() > seq { 16 } else { 0 };
             self.lane.senders.expire(now.monotonic, self.horizon() * horizons);
             let until = now.monotonic.plus(self.horizon());
             // Void entries cost their senders nothing, since a faulty primary can repeat anybody's old requests.
-            let mut nonces = consumed.iter().peekable();
-            let all = batch.batch().transactions.iter();
-            let executed = all.filter(|one| nonces.next_if_eq(&&one.transaction.nonce()).is_some());
-            self.lane.senders.note_executed(executed, self.on_the_links(), now.monotonic, until);
+            let mut costs = consumed.iter().zip(costs.into_iter().chain(std::iter::repeat(0))).peekable();
+            let block = Vec::from_iter(batch.batch().transactions.iter().map(|one| {
+                (one, costs.next_if(|(nonce, _)| **nonce == one.transaction.nonce()).map(|(_, cost)| cost))
+            }));
+            let extra = self.on_the_links();
+            self.lane.senders.note_executed(&block, extra, [committed, now.monotonic, until]);
         }
         self.pool.release(seq, &consumed);
         if self.pool.len() < waiting || self.view.suspicion() == Some(Suspicion::RequestTimeout) {

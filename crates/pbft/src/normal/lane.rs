@@ -11,6 +11,7 @@ use crate::timers::Timer;
 use quorate_crypto::{HashedTransaction, Signer};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Message, Monotonic, Now, PublicKey, ReplicaId, Seq, SignedTransaction, limits};
+use std::cell::Cell;
 use std::time::Duration;
 
 /// A request is under way for two and a half round trips. A credit of four fills a link.
@@ -102,7 +103,19 @@ impl<S: Signer> Replica<S> {
             self.timers.set_no_later(Timer::Forward, end);
         }
         let (senders, is_busy) = (&self.lane.senders, pause.is_some() || self.pool.count_under_way() > 0);
+        let first_rested = Cell::new(None::<Monotonic>);
+        let rests = |key: &PublicKey| {
+            let until = senders.rests_until(key, now);
+            first_rested.set(first_rested.get().into_iter().chain(until).min());
+            until.is_some()
+        };
+        // A plea neither rests nor is scaled, since it must get the primary timed (C7).
+        let scale = |source: &Source, weight: Weight| match source {
+            Source::Client(key) => senders.scale(key, weight),
+            Source::Plea(..) => weight,
+        };
         let share = |source: &Source| match source {
+            Source::Client(key) if rests(key) => Weight::default(),
             Source::Client(key) if is_busy && senders.is_in_debt(key, now) => Weight::default(),
             Source::Client(key) => senders.share(Some(key)) + on_the_links,
             Source::Plea(..) => senders.share(None) + on_the_links,
@@ -110,13 +123,17 @@ impl<S: Signer> Replica<S> {
         let sends = self.view.is_active() && !self.is_primary();
         let (mut handed, stray) = (Vec::new(), self.stray_bytes());
         while (!sends || self.lane.uplink.is_open() || mutant(Mutant::HandOverEverything))
-            && let Some(request) =
-                self.pool.hand_over(now, share, |bytes| readings.after(crossing_time(bytes + stray, timeout)))
+            && let Some(request) = self
+                .pool
+                .hand_over(now, share, scale, |bytes| readings.after(crossing_time(bytes + stray, timeout)))
         {
             if sends {
                 self.lane.uplink.send(request.signed().size());
                 handed.push(request.signed().clone());
             }
+        }
+        if let Some(end) = first_rested.get() {
+            self.timers.set_no_later(Timer::Forward, end);
         }
         if !handed.is_empty() {
             self.copies.note_forward(self.primary(), now);

@@ -44,6 +44,8 @@ const PLEA_RESERVE: usize = 4 << 20;
 struct Request {
     transaction: HashedTransaction,
     weight: Weight,
+    /// The credit that the request took at its last handover.
+    credit: Weight,
     /// When the request entered its present queue.
     since: Monotonic,
     /// If this replica answers for the request: its source, and its ticket for the waiting room.
@@ -84,6 +86,8 @@ pub(crate) struct Flow {
     pub(crate) last_wait: Duration,
     /// V14: the own requests that have left the waiting room, by a handover or a proposal, and are not done.
     timed: BTreeMap<(Monotonic, u64), TransactionId>,
+    /// When each slot last got its batch. For a committed slot, that is when it was committed.
+    assigned: BTreeMap<Seq, Monotonic>,
     /// The time of the present input.
     now: Monotonic,
 }
@@ -107,7 +111,7 @@ impl Flow {
     /// without the request nothing would time it.
     fn recall(&mut self, request: &mut Request, kept: Seq) {
         if let (Some((source, _)), Some(seq)) = (request.own, request.timed.slot.take_if(|seq| *seq > kept)) {
-            self.credit.cancel_in(seq, source, request.weight);
+            self.credit.cancel_in(seq, source, request.credit);
         }
     }
 }
@@ -242,8 +246,10 @@ impl RequestPool {
     fn keep(&mut self, transaction: HashedTransaction, weight: Weight, since: Monotonic) -> &mut Request {
         let id = transaction.id();
         self.by_nonce.insert((transaction.signed().transaction.nonce(), id));
-        let (timed, queued) = (Timed::default(), Vec::new());
-        let new = || Box::new(Request { transaction, weight, since, own: None, handed: None, timed, queued });
+        let (credit, timed, queued) = (weight, Timed::default(), Vec::new());
+        let new = || {
+            Box::new(Request { transaction, weight, credit, since, own: None, handed: None, timed, queued })
+        };
         self.requests.entry(id).or_insert_with(new)
     }
 
@@ -257,11 +263,13 @@ impl RequestPool {
     }
 
     /// C6: moves the next request from the waiting room into the lane, if the credit is open. A source may
-    /// have no more under way than `share` says. `readings` gets the bytes of the lane with this request.
+    /// have no more under way than `share` says, and `scale` turns its estimates into credit. `readings` gets the
+    /// bytes of the lane with this request.
     pub(crate) fn hand_over(
         &mut self,
         now: Monotonic,
         share: impl Fn(&Source) -> Weight,
+        scale: impl FnOnce(&Source, Weight) -> Weight,
         readings: impl FnOnce(usize) -> Readings,
     ) -> Option<&HashedTransaction> {
         let credit = &mut self.flow.credit;
@@ -276,7 +284,9 @@ impl RequestPool {
         self.ready.insert(None, self.tickets, id, request.weight);
         request.queued.push((None, self.tickets));
         (request.since, request.handed) = (now, Some(readings(self.ready.held_by(None).1)));
-        credit.take(request.own?.0, request.weight);
+        let (source, _) = request.own?;
+        request.credit = scale(&source, request.weight);
+        credit.take(source, request.credit);
         self.flow.start_timing(request);
         Some(&request.transaction)
     }
@@ -296,10 +306,10 @@ impl RequestPool {
             (Some((source, ticket)), None, _) => self.room.remove(source, ticket),
             (Some((source, _)), Some(_), Some(seq)) => {
                 self.flow.recall(request, Seq::ZERO);
-                self.flow.credit.place(seq, source, request.weight);
+                self.flow.credit.place(seq, source, request.credit);
                 request.timed.slot = Some(seq);
             }
-            (Some((source, _)), Some(_), None) => self.flow.credit.cancel(source, request.weight),
+            (Some((source, _)), Some(_), None) => self.flow.credit.cancel(source, request.credit),
         }
     }
 
@@ -326,10 +336,12 @@ impl RequestPool {
     /// Notes that slot `seq` holds `batch`. Returns whether the slot held another batch with own requests,
     /// which now wait again.
     pub(crate) fn assign(&mut self, seq: Seq, batch: &Arc<HashedBatch>) -> bool {
-        if self.slots.get(&seq).is_some_and(|known| known.digest() == batch.digest()) {
+        let is_known = self.slots.get(&seq).is_some_and(|known| known.digest() == batch.digest());
+        let displaced = !is_known && self.unassign(seq);
+        self.flow.assigned.insert(seq, self.flow.now);
+        if is_known {
             return false;
         }
-        let displaced = self.unassign(seq);
         let weight = Weight::of_batch(batch.batch());
         self.flow.pace.take((), weight);
         self.flow.pace.place(seq, (), weight);
@@ -345,6 +357,7 @@ impl RequestPool {
     /// Forgets the batch of slot `seq`, and returns the requests that no lower slot has.
     fn vacate(&mut self, seq: Seq) -> Vec<TransactionId> {
         let Some(batch) = self.slots.remove(&seq) else { return Vec::new() };
+        self.flow.assigned.remove(&seq);
         self.proposed_bytes -= batch.batch().size();
         let is_its =
             |id: &TransactionId| self.proposed.get(id) == Some(&seq) && self.proposed.remove(id).is_some();
@@ -449,8 +462,9 @@ impl RequestPool {
         from.take_while(move |(other, _)| *other == nonce).map(|(_, id)| &*self.requests[id])
     }
 
-    pub(crate) fn batch_of(&self, seq: Seq) -> Option<&Arc<HashedBatch>> {
-        self.slots.get(&seq)
+    /// The batch of slot `seq`, and when it was last assigned.
+    pub(crate) fn batch_of(&self, seq: Seq) -> Option<(&Arc<HashedBatch>, Monotonic)> {
+        self.slots.get(&seq).zip(self.flow.assigned.get(&seq).copied())
     }
 
     pub(crate) fn has_own(&self, nonce: TransactionNonce) -> bool {

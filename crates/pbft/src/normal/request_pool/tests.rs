@@ -24,8 +24,10 @@ fn name(request: &HashedTransaction) -> (u8, u64) {
 }
 
 fn hand_over(pool: &mut RequestPool) -> Vec<(u8, u64)> {
-    std::iter::from_fn(|| pool.hand_over(NOW, |_| Weight::CEILING, |_| Readings::default()).map(name))
-        .collect()
+    std::iter::from_fn(|| {
+        pool.hand_over(NOW, |_| Weight::CEILING, |_, weight| weight, |_| Readings::default()).map(name)
+    })
+    .collect()
 }
 
 fn propose(pool: &mut RequestPool, seq: Seq, most: usize) -> Vec<(u8, u64)> {

@@ -111,3 +111,41 @@ fn a_list_of_keys_reads_no_large_value() {
     assert_eq!(ledger.snapshot().kv_page(b"", None, 100, false).unwrap().entries.len(), usize::from(KEYS));
     assert!(log.disk().bytes_read < LARGE);
 }
+
+/// The microseconds that the ledger counts for one transaction.
+fn counted(operations: Vec<Operation>) -> u32 {
+    let (_log, mut ledger) = filled();
+    let signed = ledger.transaction((2, 0, 0), operations);
+    // The repeat is void.
+    let block = ledger.block(ledger.time(), vec![signed.clone(), signed]);
+    assert_eq!(block.costs.len(), 1);
+    block.costs[0]
+}
+
+#[test]
+fn c6_a_transaction_costs_what_it_reads_and_rewrites() {
+    for (what, operations, micros) in [
+        ("a small put", vec![put("small", "x")], 8..40),
+        ("puts over large values", for_each_key(|key| put(key, "")), 160..400),
+        ("deletes", for_each_key(delete), 160..200),
+        ("a get", vec![get(&name(0))], 500..510),
+        ("renewals", for_each_key(|key| expire(key, 500)), 8_000..8_600),
+        ("renewals of one value", vec![expire(&name(0), 500); 20], 400..600),
+        ("failing renewals", failing(for_each_key(|key| expire(key, 500))), 40..200),
+    ] {
+        let found = counted(operations);
+        assert!(micros.contains(&found), "{what}: {found}");
+    }
+}
+
+#[test]
+fn c6_a_cost_does_not_depend_on_the_cache() {
+    let cost = |mut ledger: Ledger| {
+        outputs(&ledger.run((1, 0, 0), for_each_key(|key| put(key, &"x".repeat(LARGE)))));
+        ledger.machine.take_checkpoint(ledger.machine.height()).unwrap();
+        let operations = vec![put(&name(0), ""), get(&name(1)), expire(&name(2), 500), delete(&name(3))];
+        let signed = ledger.transaction((2, 0, 0), operations);
+        ledger.block(ledger.time(), vec![signed]).costs.clone()
+    };
+    assert_eq!(cost(Ledger::new()), cost(Ledger::in_log(&MemoryLog::default())));
+}
