@@ -21,14 +21,14 @@ fn decline(net: &Net<'_>, node: usize) {
     replace(net, &format!("node{node}/quorate.toml"), "[peer]\n", "[peer]\ndecline-to-lead = true\n");
 }
 
-/// Gives a testnet that has not run yet terms of 48 s. No command can change `max-clock-skew`.
+/// Gives a testnet that has not run yet terms of 50 to 60 s. No command can change `max-clock-skew`.
 fn shorten_terms(net: &Net<'_>) {
     let id = || net.text("genesis hash genesis.toml").trim().to_owned();
     let old = id();
     for (key, usual, short) in [
-        ("view-timeout", "1s", "400ms"),
+        ("view-timeout", "1s", "500ms"),
         ("view-timeout-max", "8s", "3s"),
-        ("max-clock-skew", "500ms", "200ms"),
+        ("max-clock-skew", "500ms", "250ms"),
     ] {
         replace(net, "genesis.toml", &format!("{key} = \"{usual}\""), &format!("{key} = \"{short}\""));
     }
@@ -94,7 +94,8 @@ fn alarms_of_a_term(net: &Net<'_>, running: &[usize]) -> Vec<String> {
 #[test]
 fn a_handover_past_a_member_that_declines_is_no_alarm() {
     let place = Place::new();
-    let net = place.new_testnet(&[]);
+    // A view change repeats the blocks since the last checkpoint, and a busy machine has time for only a few.
+    let net = place.new_testnet(&words("--checkpoint-every 8"));
     shorten_terms(&net);
     decline(&net, 1);
     // Slow syncs make the change long enough to be seen.

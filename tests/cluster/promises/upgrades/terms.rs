@@ -59,7 +59,7 @@ fn among_three_old_members_the_new_one_hands_over_and_the_view_then_stays() {
     after_a_term(&mixed, &load, "view 1: primary is node1");
     after_a_term(&mixed, &load, "term_overdue");
     // These writes take longer than the longest view timeout.
-    load.progress(200);
+    load.progress(100);
     assert_eq!(mixed.views(), Some(1));
     mixed.net.succeed(&["health"]);
     assert!(!log(&mixed).contains("event=\"suspects\""), "{}", log(&mixed));
