@@ -58,9 +58,11 @@ async fn beside(light: &Client, costly: &Client) -> (Duration, usize) {
 #[ignore = "needs a quiet machine: `.ci/full worst` runs it"]
 fn a_key_keeps_its_median_beside_renewals_of_large_values() {
     let mut ratios = Vec::new();
-    for (members, costly_at, light_at) in [("1", 0, &[0][..]), ("4", 1, &[1, 2][..])] {
+    for (members, options, costly_at, light_at) in
+        [("1", &["--allow-crash-only"][..], 0, &[0][..]), ("4", &[][..], 1, &[1, 2][..])]
+    {
         let place = Place::of(std::env::var("QUORATE_FAST").unwrap());
-        let net = place.testnet(&["-n", members, "--open"]);
+        let net = place.testnet(&[&["-n", members, "--open"], options].concat());
         tokio::runtime::Runtime::new().unwrap().block_on(async {
             let costly = client(&net, costly_at).await;
             for value in 0..VALUES {
