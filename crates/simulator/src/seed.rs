@@ -122,7 +122,6 @@ impl<'d> Run<'d> {
         }
         cluster.set_repair_bytes(draw.repair_bytes);
         cluster.set_gather_requests(draw.gather_requests);
-        cluster.set_rotation(draw.term, &draw.decliners);
         for (member, blocks) in ReplicaId::all(draw.n).zip(&draw.retain_blocks) {
             if let Some(blocks) = blocks {
                 cluster.set_retain_blocks(member, *blocks);
@@ -135,6 +134,7 @@ impl<'d> Run<'d> {
             cluster.set_clock_rate(member, draw.clock_rates[at]);
             cluster.set_sync_micros_of(member, draw.syncs[at]);
             cluster.set_execution_micros_of(member, draw.executions[at]);
+            cluster.set_rotation(member, draw.term, draw.decliners.contains(&member));
             cluster.start(member);
         }
     }

@@ -10,6 +10,7 @@ mod judge;
 mod plan;
 mod player;
 mod search;
+mod share;
 mod variation;
 
 pub use judge::{Harm, Verdict};
@@ -28,7 +29,7 @@ use std::time::Duration;
 /// How often clients, the judge and the faulty members' timers act.
 const STEP_MS: u64 = 20;
 
-/// Runs `plan` until a harm exceeds its limit, no harm rises any more, or its time is up.
+/// Runs `plan` until a harm exceeds its limit, or its rounds are over.
 ///
 /// # Panics
 /// If the plan's settings make no genesis, or if it names a member that does not exist.
@@ -47,7 +48,7 @@ pub fn play(plan: &Plan) -> Verdict {
         player.run_step(&mut cluster);
         judge.look(&mut cluster, clients.waits_since());
     }
-    judge.verdict()
+    Verdict { writes: clients.written, ..judge.verdict() }
 }
 
 fn start(plan: &Plan) -> Cluster {
@@ -59,7 +60,12 @@ fn start(plan: &Plan) -> Cluster {
     let mut cluster = Cluster::new(&setup, Network::Automatic(LinkFaults::default()), 1);
     cluster.pipes = Some(Pipes::new(plan.megabits * 125_000, plan.delay_ms * 1_000, false));
     cluster.set_durability_checks(0);
-    ReplicaId::all(plan.members).for_each(|member| cluster.start(member));
+    for member in ReplicaId::all(plan.members) {
+        const FOR_EVER_MS: u64 = 1 << 40;
+        let term_ms = if plan.faulty.contains(&member.get()) { Some(FOR_EVER_MS) } else { plan.term_ms };
+        cluster.set_rotation(member, term_ms.map(Duration::from_millis), false);
+        cluster.start(member);
+    }
     cluster.run_for(Duration::from_secs(1));
     cluster
 }

@@ -15,6 +15,7 @@ mod reopen;
 mod roles;
 mod scenarios;
 mod seeds;
+mod terms;
 mod traffic;
 mod twins;
 mod worst;

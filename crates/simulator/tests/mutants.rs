@@ -6,7 +6,7 @@
 use crate::known_failures::{
     censored, epochs, expiry, memory, removed_keys, reopening, short_views, state_store, transfer, world,
 };
-use crate::worst;
+use crate::{terms, worst};
 use quorate_crypto::{
     Cache, Claim, Ed25519Signer, Ed25519Verifier, HashedBatch, Rule, Signer, null_batch_digest,
 };
@@ -97,8 +97,8 @@ fn proofs_of_expiry_stay_true() -> bool {
     catch_unwind(expiry::f5_c3_an_expired_transaction_never_commits).is_ok()
 }
 
-/// V13: only one member hears that two others suspect the view, and moves on alone. The others must follow, so
-/// that the member can vote again.
+/// V13: only one member hears that two others suspect the view, and moves on alone. The others must follow within a
+/// term, so that the member can vote again.
 fn stragglers_vote_again() -> bool {
     let mut world = World::new(4, small(), 3);
     let is_left_behind = (0..300).any(|_| {
@@ -115,7 +115,7 @@ fn stragglers_vote_again() -> bool {
         world.status(1).active && world.status(3).view > world.status(1).view
     });
     assert!(is_left_behind);
-    world.run(3 * small().view_timeout_max());
+    world.run(Duration::from_secs(125));
     world.status(3).active
 }
 
@@ -415,6 +415,10 @@ const MUTANTS: &[(Mutant, Test)] = &[
     (Mutant::ForgetLostRequests, || worst::stays_within_limits("expiring-writes")),
     (Mutant::IgnoreBlockTime, || worst::stays_within_limits("frozen-time")),
     (Mutant::KeepLateRequests, || worst::stays_within_limits("parked-request")),
+    (Mutant::LeadForEver, || terms::slow_primary(|plan| plan["term_ms"] = 20_000.into()).excess().is_none()),
+    (Mutant::AwaitAbsentPrimary, || {
+        catch_unwind(terms::a_member_that_is_down_costs_little).is_ok_and(|holds| holds)
+    }),
 ];
 
 #[test]

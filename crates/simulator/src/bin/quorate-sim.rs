@@ -41,7 +41,7 @@ quorate-sim --shrink SEED                         find the smallest configuratio
 quorate-sim --twins N [--from I]                  run N Twins scenarios, starting at number I
 quorate-sim --twins-trace I                       print the events of a Twins scenario
 quorate-sim --worst SECONDS [--members N]         search for the worst faulty members (default: 4 members)
-quorate-sim --plan FILE                           play a plan that --worst has printed
+quorate-sim --plan FILE... [--rounds N]           play plans that --worst has printed, for N rounds of primaries
 
 --worst runs one search on each thread, with the seeds from --from on. It fails if a plan does more
 harm than the security model allows. With one --plan or more, it begins with those.
@@ -203,6 +203,7 @@ fn options() -> Result<Options, String> {
             "--shrink" => options = one(Task::Shrink),
             "--twins" => (options.count, options.task) = (number, Task::Twins),
             "--worst" => (options.count, options.task) = (number, Task::Worst),
+            "--rounds" => options.plans.iter_mut().for_each(|plan| plan.rounds = number),
             "--members" => {
                 let members = u16::try_from(number).ok().filter(|members| (4..=31).contains(members));
                 options.members = members.ok_or("--members must be from 4 to 31")?;

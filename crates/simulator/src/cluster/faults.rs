@@ -121,11 +121,10 @@ impl Cluster {
         process.machine.corrupt(key)
     }
 
-    /// Sets the length of a term (V15), and who declines to lead (V16). Call this while all members are down.
-    pub fn set_rotation(&mut self, term: Option<std::time::Duration>, decliners: &[ReplicaId]) {
-        for (member, node) in (0..).map(ReplicaId::new).zip(&mut self.nodes) {
-            (node.tuning.term, node.tuning.declines_to_lead) = (term, decliners.contains(&member));
-        }
+    /// Sets the length of a term (V15) at `member`, and whether it `declines` to lead (V16), from its next start on.
+    pub fn set_rotation(&mut self, member: ReplicaId, term: Option<std::time::Duration>, declines: bool) {
+        let tuning = &mut self.nodes[member.index()].tuning;
+        (tuning.term, tuning.declines_to_lead) = (term, declines);
     }
 
     /// Sets the batching threshold (N1). While a block is in flight, the primary proposes a further

@@ -22,11 +22,18 @@ pub(super) struct Clients<'p> {
     next: Vec<(u64, u64)>,
     /// By the token of the last call.
     writes: BTreeMap<u64, Write>,
+    /// How many writes have got their outcome.
+    pub(super) written: u64,
 }
 
 impl<'p> Clients<'p> {
     pub(super) fn new(plan: &'p Plan) -> Self {
-        Self { all: &plan.clients, next: vec![(0, 0); plan.clients.len()], writes: BTreeMap::new() }
+        Self {
+            all: &plan.clients,
+            next: vec![(0, 0); plan.clients.len()],
+            writes: BTreeMap::new(),
+            written: 0,
+        }
     }
 
     /// When the oldest write without an outcome began.
@@ -41,7 +48,7 @@ impl<'p> Clients<'p> {
                 Answer::Refused(refusal) if refusal.code != ErrorCode::NumberUsed => {
                     self.writes.entry(token).and_modify(|write| write.again = Some(now + RETRY_MS));
                 }
-                _ => _ = self.writes.remove(&token),
+                _ => self.written += u64::from(self.writes.remove(&token).is_some()),
             }
         }
         let due = self.writes.iter().filter(|(_, write)| write.again.is_some_and(|at| at <= now));

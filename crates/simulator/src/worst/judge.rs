@@ -2,13 +2,14 @@
 //! alone, and the measures from what clients see: their answers, and each gateway's view, height and ledger time.
 
 use super::plan::{Plan, Tactic};
+use super::share::{Share, Turns};
 use super::{STEP_MS, now_ms};
 use crate::Cluster;
 use crate::replica::EPOCH_MS;
 use quorate_types::{ReplicaId, Seq, View};
 use std::collections::{BTreeMap, VecDeque};
 
-/// A run lasts at most this many units.
+/// A run without rounds lasts at most this many units.
 const HORIZON: u64 = 120;
 /// The percentage of a harm that must not occur at all.
 const BEYOND: u64 = 999;
@@ -25,8 +26,12 @@ pub enum Harm {
     LedgerTime,
     /// A write waits through several views.
     TotalWait,
-    /// The view of a correct primary ends.
+    /// The view of a correct primary ends before its term.
     Deposal,
+    /// Like [`Harm::Share`], but it counts in full only if writes wait for half a unit meanwhile.
+    SlowShare,
+    /// Faulty members lead for too large a part of a round.
+    Share,
     /// A replica panics, or violates a property of the simulator's checkers.
     Violation,
 }
@@ -36,6 +41,9 @@ pub enum Harm {
 pub struct Verdict {
     /// For each harm, the percentage of its limit that the run reached, and the worst moment in words.
     pub harms: BTreeMap<Harm, (u64, String)>,
+    /// How many writes have got their outcome, and in what time.
+    pub writes: u64,
+    pub ms: u64,
 }
 
 impl Verdict {
@@ -91,6 +99,7 @@ pub(super) struct Judge<'p> {
     began: u64,
     now: u64,
     term: Term,
+    turns: Turns<'p>,
     /// The last view that has run for a unit. A NEW-VIEW that comes as the timers expire begins a shorter one.
     settled: View,
     /// The ledger's height at each step of the last unit in which such a view ran.
@@ -122,10 +131,11 @@ impl<'p> Judge<'p> {
             renewal: if expires(HORIZON) { 2 * unit } else { 0 },
             correct: plan.correct().into_iter().map(ReplicaId::new).collect(),
             unit,
-            patience: (20 * unit).max(plan.view_timeout_max_ms * 5 / 2),
+            patience: plan.patience_ms(),
             began: now,
             now,
             term: Term::new(View::ZERO, now),
+            turns: Turns::new(plan),
             settled: View::ZERO,
             heights: VecDeque::new(),
             behind: Vec::new(),
@@ -136,13 +146,18 @@ impl<'p> Judge<'p> {
     }
 
     pub(super) fn has_seen_enough(&self) -> bool {
-        let calm = self.plan.cycle_ms().max(self.plan.view_timeout_max_ms) + 2 * self.unit;
-        let end = (self.rose + calm).min(self.began + HORIZON * self.unit);
-        self.has_lost || self.verdict.excess().is_some() || self.now >= end
+        let views = self.plan.rounds * u64::from(self.plan.members);
+        let is_over = if views > 0 {
+            self.term.view.get() >= views || self.now >= self.began + views * self.turns.longest
+        } else {
+            let calm = self.plan.cycle_ms().max(self.plan.view_timeout_max_ms) + 2 * self.unit;
+            self.has_lost || self.now >= (self.rose + calm).min(self.began + HORIZON * self.unit)
+        };
+        is_over || self.verdict.excess().is_some()
     }
 
     pub(super) fn verdict(self) -> Verdict {
-        self.verdict
+        Verdict { ms: self.now - self.began, ..self.verdict }
     }
 
     /// `waits_since` is when the oldest write without an outcome began.
@@ -164,6 +179,8 @@ impl<'p> Judge<'p> {
             self.has_lost = is_served && self.is_correct(cluster, view) && self.plan.faulty.contains(&0);
         }
 
+        self.look_at_share(cluster, wait);
+
         cluster.reports.clear();
         cluster.observe();
         if let Some(violation) = cluster.checkers.violations.first() {
@@ -179,6 +196,27 @@ impl<'p> Judge<'p> {
         }
     }
 
+    fn look_at_share(&mut self, cluster: &Cluster, wait: u64) {
+        let statuses = self.correct.iter().filter_map(|member| cluster.status(*member));
+        let mut views = Vec::from_iter(statuses.map(|status| status.view));
+        views.sort_unstable();
+        let view = views[views.len() / 2];
+        self.turns.count_step(view, wait);
+        let Some(Share { share, limit, passed_over, wait_ms }) =
+            self.turns.round_to(view).filter(|_| self.plan.rounds > 0 && view == self.term.view)
+        else {
+            return;
+        };
+        let what = || {
+            format!(
+                "{share} of {limit} permille up to view {view}, with waits of {wait_ms} ms and {passed_over} members passed over"
+            )
+        };
+        let percent = (100 * share).div_ceil(limit);
+        self.verdict.note(Harm::SlowShare, percent * (2 * wait_ms).min(self.unit) / self.unit, what);
+        self.verdict.note(Harm::Share, percent, what);
+    }
+
     fn is_correct(&self, cluster: &Cluster, view: View) -> bool {
         self.correct.contains(&cluster.members().primary(view))
     }
@@ -190,19 +228,18 @@ impl<'p> Judge<'p> {
         views.iter().copied().find(runs)
     }
 
-    /// Judges the views that have ended before `view`. A correct primary falls only to a signed VIEW-CHANGE,
-    /// and only after the cap (V13). But a member that was kept behind may be unable to begin its view in time (V7).
+    /// Judges the views that have ended before `view`. A correct primary serves its term (V15). But a member that
+    /// was kept behind may be unable to begin its view in time (V7).
     fn follow(&mut self, cluster: &Cluster, view: View) {
-        let may_fall = self.plan.moves().any(|one| one.tactic == Tactic::Leave);
         while self.term.view < view {
-            let (ended, lasted) = (self.term.view, self.now - self.term.began);
-            let is_passed_over =
-                ended > self.settled && self.behind.contains(&cluster.members().primary(ended));
-            if self.is_correct(cluster, ended) && !is_passed_over {
-                let early = 100 * self.plan.view_timeout_max_ms / (lasted + self.unit / 4);
-                let percent = if may_fall { early } else { BEYOND };
-                self.verdict.note(Harm::Deposal, percent, || format!("view {ended} lasted {lasted} ms"));
-                self.rose = self.now;
+            let ended = self.term.view;
+            // The first term has begun before the judge has.
+            let lasted = self.now - if ended == View::ZERO { 0 } else { self.term.began };
+            let is_behind = ended > self.settled && self.behind.contains(&cluster.members().primary(ended));
+            if is_behind {
+                self.turns.pass_over(ended);
+            } else if self.is_correct(cluster, ended) && lasted + self.unit < self.turns.shortest {
+                self.verdict.note(Harm::Deposal, BEYOND, || format!("view {ended} lasted {lasted} ms"));
             }
             self.term = Term::new(ended.next(), self.now);
         }

@@ -16,6 +16,12 @@ pub struct Plan {
     /// The rate of each link, and its delay in one direction.
     pub(super) megabits: u64,
     pub(super) delay_ms: u64,
+    /// For how many rounds of primaries to play. With none, the run ends when no harm rises any more.
+    #[serde(default)]
+    pub rounds: u64,
+    /// A shorter term than V15's, which makes a round cheaper.
+    #[serde(default)]
+    pub(super) term_ms: Option<u64>,
     pub(super) clients: Vec<Client>,
     /// They repeat.
     pub(super) phases: Vec<Phase>,
@@ -86,8 +92,10 @@ pub(super) enum Tactic {
     Reconnect {
         every_ms: u64,
     },
-    /// A member signs a VIEW-CHANGE for the next view, and says that it waits there.
+    /// A backup signs a VIEW-CHANGE for the next view, and says that it waits there.
     Leave,
+    /// A primary does the same. Without this tactic, it never leaves by itself.
+    Abdicate,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,6 +158,7 @@ impl Tactic {
             Self::Plant { .. } => "plant".to_owned(),
             Self::Reconnect { .. } => "reconnect".to_owned(),
             Self::Leave => "leave".to_owned(),
+            Self::Abdicate => "abdicate".to_owned(),
         }
     }
 }
@@ -168,6 +177,11 @@ impl Plan {
     /// U of V14. The judge must not take it from the code that it judges.
     pub(super) fn unit_ms(&self) -> u64 {
         self.view_timeout_ms.max(2 * self.parameters().max_clock_skew_ms)
+    }
+
+    /// B of V14.
+    pub(super) fn patience_ms(&self) -> u64 {
+        (20 * self.unit_ms()).max(self.view_timeout_max_ms * 5 / 2)
     }
 
     /// After how long the phases repeat. A single one never changes.

@@ -125,7 +125,10 @@ impl<'p> Player<'p> {
                     tapped.message = Message::Notice(Notice::Pruned { first: Seq::MAX });
                 }
                 (Tactic::Lie(lie), Message::Notice(Notice::Status(status))) => tell(lie, status),
-                (Tactic::Leave, Message::Notice(Notice::Status(status))) => {
+                (Tactic::Leave | Tactic::Abdicate, Message::Notice(Notice::Status(status)))
+                    if (cluster.members().primary(status.view) == member)
+                        == (one.tactic == Tactic::Abdicate) =>
+                {
                     tell(Lie::NextView, status);
                     cluster.send_as(member, peer, &view_change(cluster, member, status.view));
                 }

@@ -30,8 +30,12 @@ pub struct Search {
     best: BTreeMap<(Harm, BTreeSet<String>), (u64, Plan)>,
     /// The tactics of each finding. Plans that have them all are passed over, so that the next finding is another.
     known: Vec<BTreeSet<String>>,
+    /// The harms that need no tactic at all. They are reported once.
+    trivial: BTreeSet<Harm>,
     /// The number of plans that were played.
     pub plans: u64,
+    /// How many of them had whole rounds.
+    pub with_rounds: u64,
     /// The worst of all plans within the limits.
     pub worst: Verdict,
 }
@@ -51,7 +55,9 @@ impl Search {
             first_plans: FIRST_PLANS,
             best: BTreeMap::new(),
             known: Vec::new(),
+            trivial: BTreeSet::new(),
             plans: 0,
+            with_rounds: 0,
             worst,
         }
     }
@@ -69,11 +75,16 @@ impl Search {
     }
 
     fn try_plan(&mut self, plan: Plan) -> Option<Finding> {
-        let verdict = (self.play)(&plan);
+        let mut verdict = (self.play)(&plan);
+        verdict.harms.retain(|harm, _| !self.trivial.contains(harm));
         self.plans += 1;
+        self.with_rounds += u64::from(plan.rounds > 0);
         if let Some(harm) = verdict.excess() {
             let finding = shrink(plan, harm, verdict, self.play);
-            self.known.push(finding.plan.tactics());
+            match finding.plan.tactics() {
+                none if none.is_empty() => _ = self.trivial.insert(harm),
+                tactics => self.known.push(tactics),
+            }
             return Some(finding);
         }
         for (harm, (percent, what)) in verdict.harms {
@@ -95,7 +106,7 @@ impl Search {
                 }
             };
             let tactics = plan.tactics();
-            let is_known = self.known.iter().any(|known| !known.is_empty() && known.is_subset(&tactics));
+            let is_known = self.known.iter().any(|known| known.is_subset(&tactics));
             if !is_known && self.random.below(plan.filler_rate()) < CHEAP_RATE {
                 return plan;
             }

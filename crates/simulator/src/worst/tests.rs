@@ -15,6 +15,8 @@ fn view_changes(members: u16, megabits: u64, bytes: usize, seconds: u64) -> Vec<
         checkpoint_every: 128,
         megabits,
         delay_ms: 20,
+        rounds: 0,
+        term_ms: None,
         clients: (0..members).map(flood).collect(),
         phases: Vec::new(),
     };

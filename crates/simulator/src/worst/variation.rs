@@ -44,21 +44,35 @@ impl Plan {
     /// A random plan for `members`, of which as many are faulty as the ledger tolerates.
     pub(super) fn draw(random: &mut Random, members: u16) -> Self {
         let first = random.pick(&[0, 0, 0, 0, 1, members - 1]);
+        // Faulty members sit side by side, or as far apart as they can.
+        let (count, apart) = ((members - 1) / 3, random.pick(&[1, 1, 3]));
         let view_timeout_ms = random.pick(&[500, 1_000, 1_000, 1_000, 2_000]);
         let mut plan = Self {
             members,
-            faulty: (0..(members - 1) / 3).map(|index| (first + index) % members).collect(),
+            faulty: (0..count).map(|index| (first + index * apart) % members).collect(),
             view_timeout_ms,
             view_timeout_max_ms: view_timeout_ms * random.pick(&[2, 8, 8]),
             checkpoint_every: random.pick(&[8, 128, 128]),
             megabits: random.pick(&[10, 100]),
             delay_ms: random.pick(&[1, 10, 40]),
+            rounds: 0,
+            term_ms: None,
             clients: Vec::new(),
             phases: Vec::new(),
         };
         plan.clients = (0..random.between(1, 2)).map(|_| plan.draw_client(random)).collect();
         plan.phases = (0..random.pick(&[1, 1, 1, 2, 3])).map(|_| plan.draw_phase(random)).collect();
+        plan.draw_length(random);
         plan
+    }
+
+    /// Two rounds of whole terms cost as much as a hundred runs without rounds.
+    fn draw_length(&mut self, random: &mut Random) {
+        (self.rounds, self.term_ms) = match random.below(20) {
+            0..14 => (0, None),
+            14..19 => (2, Some(self.patience_ms())),
+            _ => (2, None),
+        };
     }
 
     /// A time from a quarter of a unit to about `2^doublings` quarters.
@@ -98,7 +112,7 @@ impl Plan {
             valid_ms: random.permille(300).then(|| self.draw_ms(random, 5)),
         };
         let slots = random.pick(&[2, 12, 40, 200]);
-        match random.below(19) {
+        match random.below(20) {
             0..3 => Tactic::Omit(traffic),
             3..6 => Tactic::Delay { traffic, ms: self.draw_ms(random, 6) },
             6..8 => Tactic::Lie(random.pick(&LIES)),
@@ -109,6 +123,7 @@ impl Plan {
             14..16 => Tactic::Park { slots, orders: random.permille(500) },
             16 => Tactic::Plant { filler, slots, as_client: random.permille(500) },
             17 => Tactic::Reconnect { every_ms: self.draw_ms(random, 5) },
+            18 => Tactic::Abdicate,
             _ => Tactic::Leave,
         }
     }
@@ -119,7 +134,7 @@ impl Plan {
         let (at, client) = (random.index(self.phases.len()), random.index(self.clients.len()));
         let (phase, new) = (&mut plan.phases[at], self.draw_move(random));
         let (place, count) = (random.index(phase.moves.len()), phase.moves.len());
-        match (random.below(16), phase.moves.get_mut(place)) {
+        match (random.below(17), phase.moves.get_mut(place)) {
             (0..4, Some(one)) => one.tactic = nudged(one.tactic, random),
             (4, Some(one)) => one.peers = new.peers,
             (5, Some(one)) => (one.by, one.peers) = (self.faulty.clone(), self.correct()),
@@ -137,6 +152,7 @@ impl Plan {
                 plan.clients.extend(random.permille(300).then(|| self.draw_client(random)));
                 plan.clients.truncate(MAX_CLIENTS);
             }
+            (12, _) => plan.draw_length(random),
             _ if count < MAX_MOVES => phase.moves.push(new),
             _ => phase.moves[place] = new,
         }
@@ -156,6 +172,7 @@ impl Plan {
                     && plan.unit_ms() == self.unit_ms()
             }));
         };
+        with(&|plan| (plan.rounds, plan.term_ms) = (0, None));
         (0..self.phases.len()).for_each(|at| with(&|plan| _ = plan.phases.remove(at)));
         for (at, phase) in self.phases.iter().enumerate() {
             (0..phase.moves.len()).for_each(|place| with(&|plan| _ = plan.phases[at].moves.remove(place)));
@@ -194,7 +211,7 @@ fn nudged(mut tactic: Tactic, random: &mut Random) -> Tactic {
         Tactic::Park { slots, .. } => *slots = random.between(2, 250),
         Tactic::Omit(traffic) => return Tactic::Delay { traffic: *traffic, ms: random.between(1, 16) * 500 },
         Tactic::Lie(lie) => *lie = random.pick(&LIES),
-        Tactic::Leave => {}
+        Tactic::Leave | Tactic::Abdicate => {}
     }
     tactic
 }

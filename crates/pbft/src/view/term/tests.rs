@@ -183,10 +183,14 @@ fn v16_a_member_that_had_nothing_to_sign_is_awaited() {
     cluster.crash(0);
     cluster.start(0);
     for _ in 0..5 {
-        cluster.deliver_if(|_, to, _| to != id(1));
+        while let Some(next) = cluster.queue.iter().position(|(_, to, _)| *to != id(1)) {
+            cluster.deliver_at(next);
+        }
         cluster.advance(SECOND / 10);
     }
-    assert!(cluster.run_until(SECOND / 2, |cluster| all_vote_in(cluster, 1)));
+    assert_eq!(cluster.status(2).view_changes, 3);
+    cluster.deliver_all();
+    assert!(all_vote_in(&cluster, 1));
 }
 
 fn with_decliners(decliners: &[usize]) -> Cluster {

@@ -37,8 +37,9 @@ fn search_from(seed: u64, options: &Options) -> bool {
         }
     }
     print_text(&format!(
-        "seed {seed}: the worst of {} plans within the limits\n{}",
+        "seed {seed}: the worst of {} plans within the limits, {} of them with whole rounds\n{}",
         search.plans,
+        search.with_rounds,
         text(&search.worst)
     ));
     passed
