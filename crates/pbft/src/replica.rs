@@ -277,7 +277,7 @@ impl<S: Signer> Replica<S> {
                 Timer::Request => {
                     let _ = self.on_request_timeout(out);
                 }
-                Timer::NewView => self.on_new_view_timeout(out),
+                Timer::NewView => self.on_new_view_timeout(now, out),
                 Timer::Status => self.on_status_timer(now, out),
                 Timer::Forward => self.on_forward_timer(now, out),
                 Timer::Hello => self.on_hello_timer(now, out),

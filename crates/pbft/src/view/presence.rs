@@ -46,6 +46,10 @@ impl Presence {
         self.awaited = now;
     }
 
+    pub(crate) fn awaited(&self) -> Monotonic {
+        self.awaited
+    }
+
     /// When to give up on the NEW-VIEW of `primary`, if that member is absent.
     pub(crate) fn skips_at(
         &self,

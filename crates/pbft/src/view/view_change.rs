@@ -1,6 +1,7 @@
 //! Decides when a replica leaves its view (V1 – V6).
 
 use crate::normal::slot::bitmap;
+use crate::normal::weight::crossing_time;
 use crate::outbox::{Outbox, Report, ViewChangeReason};
 use crate::replica::Replica;
 use crate::timers::Timer;
@@ -13,6 +14,7 @@ use quorate_types::{
     CheckpointProof, Message, Now, Record, ReplicaId, SignedStatement, Statement, Suspicion, View, ViewChange,
 };
 use std::sync::Arc;
+use std::time::Duration;
 
 impl<S: Signer> Replica<S> {
     /// V1, V5, V6: starts a view change if one is due. Called after every input.
@@ -243,12 +245,29 @@ impl<S: Signer> Replica<S> {
 
     /// V6: no NEW-VIEW came in time. Doubles the timeout, up to its maximum, and suspects the view. If this replica
     /// left by itself, the NEW-VIEW might still open the view for all others.
-    pub(crate) fn on_new_view_timeout(&mut self, out: &mut Outbox) {
+    pub(crate) fn on_new_view_timeout(&mut self, now: Now, out: &mut Outbox) {
         if self.view.is_active() || !self.can_vote() {
             return;
         }
+        let due = self.presence.awaited().plus(self.time_to_fetch());
+        if due > now.monotonic {
+            return self.timers.set(Timer::NewView, due);
+        }
         self.double_timeout();
         self.begin_suspicion(Suspicion::RequestTimeout, out);
+    }
+
+    /// V6: how long a primary that has joined the view change may take to fetch the batches of its NEW-VIEW (V7).
+    /// With a plain timeout, a faulty primary could rob its successor of a term by withholding a few of them.
+    fn time_to_fetch(&self) -> Duration {
+        if self.view.view_changes().get(&self.primary()).is_none_or(|held| held.view() != self.view.number())
+        {
+            return Duration::ZERO;
+        }
+        let slots = self.slots.range(self.progress.stable_checkpoint().next()..);
+        let bytes = slots.flat_map(|(_, slot)| slot.batches.values()).map(|batch| batch.batch().size()).sum();
+        let timeout = self.view.timeout();
+        (timeout + crossing_time(bytes, timeout)).min(self.config.parameters.view_timeout_max())
     }
 
     /// V6: when this replica leaves a view, doubles the view timeout if it seems too short. Otherwise slow

@@ -72,7 +72,8 @@ impl<'p> Turns<'p> {
                 }
             }
         }
-        let (most, least) = (faulty * self.longest, (members - faulty) * self.shortest);
+        let (most, least) =
+            (faulty * self.longest, (members - faulty - passed_over.min(faulty)) * self.shortest);
         Some(Share {
             share: 1_000 * led / (led + others).max(1),
             limit: 1_000 * most / (most + least),

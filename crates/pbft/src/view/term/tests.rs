@@ -272,3 +272,21 @@ fn v6_a_replica_whose_new_view_is_late_doubles_once_and_waits_for_it() {
     assert!(cluster.run_until(Duration::from_secs(1), |cluster| all_vote_in(cluster, 1)));
     assert!((0..4).all(|member| !cluster.status(member).doubted), "the peers have forgotten the suspicion");
 }
+
+#[test]
+fn v6_a_primary_that_was_kept_behind_gets_time_to_fetch_its_batches() {
+    let mut cluster = Cluster::new(4);
+    let withholds = |_: ReplicaId, to: ReplicaId, message: &Message| {
+        to != id(1) || !matches!(message, Message::Proposal(_) | Message::Batch(_) | Message::Block(_))
+    };
+    cluster.request(2, sized(1, 0, 200_000));
+    cluster.deliver_if(withholds);
+    cluster.crash(0);
+    cluster.start(0);
+    for _ in 0..20 {
+        cluster.deliver_if(withholds);
+        cluster.advance(SECOND / 10);
+    }
+    assert_eq!((cluster.executed(2), cluster.status(2).active), (1, false));
+    assert!(cluster.run_until(SECOND / 2, |cluster| all_vote_in(cluster, 1)));
+}
