@@ -8,10 +8,11 @@ use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    BlockCertificate, CertificateKind, CheckpointProof, Digest, Message, ReplicaId, Seq, Signature,
+    BlockCertificate, CertificateKind, CheckpointProof, Digest, Message, Monotonic, ReplicaId, Seq, Signature,
     SignedStatement, Statement, StatementKind, limits,
 };
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The votes for one block or checkpoint. Maps each member to the header hash that it signed, and
 /// to its signature.
@@ -28,6 +29,8 @@ pub(crate) struct Attestations {
     /// either the block's own certificate or the certificate of a later block. A certificate also
     /// proves all earlier blocks.
     certified: Seq,
+    /// While a block lacks its own certificate below a certified one: that one, and since when.
+    gap: Option<(Seq, Monotonic)>,
     /// The highest block that a quorum has attested. This replica may not have executed it.
     pub(crate) agreed: Seq,
     /// When members compute different results for a block, this replica reports the disagreement.
@@ -77,17 +80,30 @@ impl Attestations {
     /// certificates in memory.
     pub(crate) fn prove_by_links(&mut self, checkpoint: Seq) {
         let far_below = checkpoint.minus(limits::RECENT_BLOCKS as u64);
-        // Always drop the certificates up to height `far_below`, even if the function returns early
-        // below. Only a peer that is far behind could still need them. That peer has to fetch the
+        // Always drop the certificates up to height `far_below`.
+        // Only a peer that is far behind could still need them. That peer has to fetch the
         // blocks anyway, and receives the certificates with the blocks.
         self.certificates.retain(|height, _| *height > far_below);
-        if far_below <= self.certified {
-            return;
+        self.count_as_certified(far_below);
+    }
+
+    /// M8: gives up on the certificates that are missing below one that this replica has held for `patience`. They
+    /// may not exist anywhere, and the replica would ask for them until it has executed hundreds of blocks.
+    pub(crate) fn close_gaps(&mut self, now: Monotonic, patience: Duration) {
+        if let Some((proven, _)) = self.gap.take_if(|(_, since)| now.since(*since) >= patience) {
+            self.count_as_certified(proven);
         }
-        self.certified = far_below;
-        self.tallies.retain(|height, _| *height > far_below);
-        self.advance();
-        self.forget_old();
+        let has_gap = self.certified < self.proven();
+        self.gap = self.gap.or(Some((self.proven(), now))).filter(|_| has_gap);
+    }
+
+    fn count_as_certified(&mut self, last: Seq) {
+        if last > self.certified {
+            self.certified = last;
+            self.tallies.retain(|height, _| *height > last);
+            self.advance();
+            self.forget_old();
+        }
     }
 
     fn advance(&mut self) {

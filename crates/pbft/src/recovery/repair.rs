@@ -96,6 +96,7 @@ impl<S: Signer> Replica<S> {
 
     /// R1: broadcasts STATUS, and asks again for batches that have not arrived.
     pub(crate) fn on_status_timer(&mut self, now: Now, out: &mut Outbox) {
+        self.attestations.close_gaps(now.monotonic, self.view.timeout());
         self.send_stored(out);
         out.broadcast(Message::Notice(Notice::Status(self.own_status())));
         let tuning = &self.config.tuning;

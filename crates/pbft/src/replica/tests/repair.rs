@@ -66,6 +66,28 @@ fn m8_a_missing_certificate_does_not_hold_up_later_blocks() {
     cluster.assert_safe();
 }
 
+#[test]
+fn m8_a_block_that_never_gets_a_certificate_does_not_keep_an_idle_ledger_asking() {
+    let mut cluster = Cluster::new(4);
+    let run = |cluster: &mut Cluster, steps: u32| {
+        for _ in 0..steps {
+            cluster.deliver_if(|_, _, message| !attests(message, 2));
+            cluster.advance(Duration::from_millis(100));
+        }
+    };
+    for number in 0..3 {
+        cluster.request(1, transaction(1, number));
+        run(&mut cluster, 1);
+    }
+    run(&mut cluster, 5);
+    assert_eq!(cluster.status(3).certified.get(), 1, "the certificate may still come");
+    run(&mut cluster, 10);
+    for node in &cluster.nodes {
+        assert_eq!(node.status().certified.get(), 3);
+        assert!(!node.replica.as_ref().expect("running").something_missing(cluster.now));
+    }
+}
+
 /// A replica that lacks one block's certificate keeps the certificates of earlier and later blocks
 /// in memory. Checks that the number of kept certificates stays within the bound that
 /// `Replica::sizes` reports.
