@@ -1,6 +1,6 @@
 //! Limits how long a primary may take to propose a request that a backup has handed over (V12).
 //!
-//! A busy primary must meet a long deadline. One without an excuse has a short limit: a multiple of the
+//! A busy primary must take the request at its member's turn. One without an excuse has a short limit: a multiple of the
 //! measured time from proposal to commit.
 //!
 //! Faulty members could try to raise the limit by slowing commits down. Withholding votes does not
@@ -56,11 +56,10 @@ impl Stopwatch {
     }
 }
 
-/// What the two stopwatches showed when a wait began.
+/// What the stopwatch of a primary without an excuse showed when a wait began.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Readings {
     idle: Duration,
-    owed: Duration,
 }
 
 crate::measured::alike!(Readings);
@@ -68,7 +67,7 @@ crate::measured::alike!(Readings);
 impl Readings {
     /// The readings for a request that may take `crossing` to reach the primary.
     pub(crate) fn after(self, crossing: Duration) -> Self {
-        Self { idle: self.idle + crossing, ..self }
+        Self { idle: self.idle + crossing }
     }
 }
 
@@ -103,8 +102,6 @@ pub(crate) struct Turnaround {
     owed: Stopwatch,
     /// The block that this replica executes, and since when.
     executing: Option<(Seq, Monotonic)>,
-    /// A proposal that is not committed with all below it, and the reading of `owed` since which it waits.
-    uncommitted: Option<(View, Seq, Duration)>,
     turn: Option<Turn>,
     /// The reason to suspect the primary, while work waits beyond its limit.
     pub(crate) overdue: Option<Suspicion>,
@@ -141,10 +138,10 @@ impl Turnaround {
     }
 
     pub(crate) fn readings(&self, now: Monotonic) -> Readings {
-        Readings { idle: self.idle.read(now), owed: self.owed.read(now) }
+        Readings { idle: self.idle.read(now) }
     }
 
-    /// Notes that the lane is sent again on a new connection. The deadline stays.
+    /// Notes that the lane is sent again on a new connection.
     pub(crate) fn resent(&mut self, now: Monotonic, crossing: Duration) {
         self.turn = None;
         self.forgive(now, crossing);
@@ -220,13 +217,12 @@ impl<S: Signer> Replica<S> {
 
     fn set_watches(&mut self, now: Monotonic) {
         const FOR_EVER: Monotonic = Monotonic(u64::MAX);
-        let (view, executed, committed) =
-            (self.view.number(), self.progress.executed(), self.progress.committed());
+        let (executed, committed) = (self.progress.executed(), self.progress.committed());
         let is_proposed = |slot: &Slot| slot.committed.is_some() || !slot.pre_prepares.is_empty();
-        let (mut open, mut lowest, mut highest) = (0, None, None);
+        let (mut open, mut lowest) = (0, None);
         for (seq, slot) in self.slots.range(committed.next()..).filter(|(_, slot)| is_proposed(slot)) {
             open += u64::from(slot.committed.is_none());
-            (lowest, highest) = (lowest.or(Some(*seq)), Some(*seq));
+            lowest = lowest.or(Some(*seq));
         }
         let is_timed = self.may_time_primary();
         let arrival = self.arrival_due().unwrap_or(now);
@@ -242,8 +238,6 @@ impl<S: Signer> Replica<S> {
             .executing
             .filter(|(seq, _)| *seq > executed)
             .or((executed < committed).then_some((executed.next(), now)));
-        let still = watches.uncommitted.filter(|(of, seq, _)| *of == view && *seq > committed);
-        watches.uncommitted = still.or(highest.map(|seq| (view, seq, watches.owed.read(now))));
         watches.idle.run(now, arrival, if is_timed && !is_excused { FOR_EVER } else { now });
         let until = watches.executing.map_or(FOR_EVER, |(_, since)| since.plus(horizon));
         watches.owed.run(now, now, if is_timed { until } else { now });
@@ -274,15 +268,10 @@ impl<S: Signer> Replica<S> {
         });
     }
 
-    /// V12: the deadline. Each member's turn may take two view timeouts on the slowest allowed link.
-    fn deadline(&self) -> Duration {
-        self.view.timeout() * 2 * u32::from(self.n())
-    }
-
     /// The readings since which the oldest request of the lane waits.
     fn lane_since(&self) -> Option<Readings> {
         let (_, handed) = self.pool.lane().next()?;
-        Some(Readings { idle: handed.idle.max(self.turnaround.idle_from), ..handed })
+        Some(Readings { idle: handed.idle.max(self.turnaround.idle_from) })
     }
 
     /// When the first work is overdue, and what this replica then suspects.
@@ -291,11 +280,6 @@ impl<S: Signer> Replica<S> {
         let limit = watches.limit(tuning.order_least, timeout).filter(|_| !self.is_primary());
         let lane = self.lane_since();
         let idle = |limit: Duration| watches.idle.reaches(lane?.idle + limit);
-        let owed = lane
-            .map(|since| since.owed)
-            .into_iter()
-            .chain(watches.uncommitted.map(|(.., since)| since))
-            .min();
         let missed = watches.turn.filter(|turn| turn.last < self.progress.executed());
         let all = [
             (
@@ -304,7 +288,6 @@ impl<S: Signer> Replica<S> {
             ),
             (limit.and_then(idle), Suspicion::Slow),
             (idle(timeout), Suspicion::RequestTimeout),
-            (owed.and_then(|since| watches.owed.reaches(since + self.deadline())), Suspicion::RequestTimeout),
         ];
         let due = all.into_iter().filter_map(|(at, suspicion)| Some((at?, suspicion)));
         due.min_by_key(|(at, _)| *at).filter(|_| self.view.is_active() && !self.role.is_pair())

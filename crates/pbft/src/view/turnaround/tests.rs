@@ -168,7 +168,7 @@ fn v12_only_a_floor_of_other_work_excuses_the_primary_and_only_until_the_lanes_t
 }
 
 #[test]
-fn v12_a_primary_that_poses_as_slow_is_excused_until_the_deadline() {
+fn v12_a_primary_that_poses_as_slow_is_excused_until_the_lanes_turn() {
     let mut cluster = experienced();
     cluster.request(1, transaction(2, 0));
     let rounds = (1..99).find(|round| {
@@ -183,5 +183,5 @@ fn v12_a_primary_that_poses_as_slow_is_excused_until_the_deadline() {
         cluster.deliver_if(|_, _, message| !matches!(message, Message::Forward(_)));
         cluster.status(1).suspicion.is_some()
     });
-    assert_eq!(rounds, Some(10));
+    assert_eq!(rounds, Some(19));
 }
