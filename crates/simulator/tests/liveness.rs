@@ -18,7 +18,8 @@ fn without_the_first_primary() -> impl Iterator<Item = (u64, Draw)> {
         draw.calm && draw.n == 4
     };
     let drawn = (0..10_000).filter(quiet).map(|seed| {
-        let draw = Draw { calm: false, dead: members(&[0]), load_while_healing: true, ..Draw::of(seed) };
+        let dead = members(&[0]);
+        let draw = Draw { calm: false, dead, load_while_healing: true, term: None, ..Draw::of(seed) };
         (seed, draw)
     });
     // Keep only the runs with a view change, in which a new primary replaces the dead one.
