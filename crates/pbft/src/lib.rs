@@ -15,11 +15,14 @@
 //! steps of the protocol are in four folders: [`normal`], [`view`], [`recovery`] and
 //! [`diagnostics`]. [`pair`] has what differs if the members are a primary and a standby.
 //!
+//! A review of safety may skip [`flow`], which decides how much to forward and to propose, and [`monitor`], which
+//! decides when to suspect a view. Both only read the protocol's state, and give advice.
+//!
 //! # The normal case
 //!
 //! 1. Upon receiving a transaction: the host checks the transaction against the executed state and
 //!    admits it. [`on_requests`](Replica::on_requests) adds it to the
-//!    [`RequestPool`](normal::request_pool::RequestPool). At its turn,
+//!    [`RequestPool`](flow::pool::RequestPool). At its turn,
 //!    [`hand_over`](Replica::hand_over) forwards it to the primary.
 //! 2. When enough requests wait at the primary: [`propose`](Replica::propose) cuts a batch and
 //!    broadcasts it with a PRE-PREPARE.
@@ -73,7 +76,7 @@
 //! - **Who signs votes:** only [`SafetyRules::sign`](safety_rules::SafetyRules::sign). It panics
 //!   rather than sign a statement that contradicts an earlier one.
 //! - **Who admits a transaction:** the host in `quorate-engine`, which checks the transaction
-//!   against the executed state. [`RequestPool::insert`](normal::request_pool::RequestPool::insert)
+//!   against the executed state. [`RequestPool::insert`](flow::pool::RequestPool::insert)
 //!   only enforces quotas.
 //!
 //! # Where to find
@@ -88,10 +91,13 @@
 
 mod config;
 mod diagnostics;
+mod facts;
+mod flow;
 mod input;
 mod measured;
 #[cfg(feature = "mutants")]
 mod mistakes;
+mod monitor;
 mod normal;
 mod outbox;
 mod pair;
@@ -108,14 +114,15 @@ pub use config::{Config, Tuning};
 pub use diagnostics::status::{PairStanding, PairState, Phase, ReplicaStatus};
 pub use diagnostics::two_results::TwoResults;
 pub use diagnostics::why::{SlotStep, SlotWait, ViewChangeWait, WaitTimer, Waits};
+pub use flow::Post;
+pub use flow::copies::Copies;
+pub use flow::signal::{Class, Signal};
 pub use input::{ExecutedSlot, Input, Recovered};
+pub use monitor::service::BadService;
 pub use outbox::{Effect, Log, Outbox, Released, Report, ViewChangeReason, release};
-pub use recovery::copies::Copies;
-pub use recovery::signal::{Class, Signal};
 pub use recovery::transfer::Installed;
 pub use replica::Replica;
 pub use verdict::{Evidence, Ignored, Verdict};
-pub use view::service::BadService;
 
 #[cfg(test)]
 mod testing;

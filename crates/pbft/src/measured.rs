@@ -1,22 +1,35 @@
-//! A macro for types that hold measured times. The model checker compares the states of replicas,
-//! and must treat two states as equal if they differ only in measured times.
+//! A wrapper for state that holds measured times. The model checker compares the states of replicas, and must treat
+//! two as equal if they differ only in that.
 
-/// Makes all values of `$measured` compare equal, so that the model checker ignores them when it
-/// compares the states of two replicas.
-macro_rules! alike {
-    ($measured:ty) => {
-        impl PartialEq for $measured {
-            fn eq(&self, _: &Self) -> bool {
-                true
-            }
-        }
+use std::hash::{Hash, Hasher};
+use std::ops::{Deref, DerefMut};
 
-        impl Eq for $measured {}
+/// All values of this type are equal.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Measured<T>(pub(crate) T);
 
-        impl std::hash::Hash for $measured {
-            fn hash<H: std::hash::Hasher>(&self, _: &mut H) {}
-        }
-    };
+impl<T> PartialEq for Measured<T> {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
-pub(crate) use alike;
+impl<T> Eq for Measured<T> {}
+
+impl<T> Hash for Measured<T> {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
+}
+
+impl<T> Deref for Measured<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
+    }
+}
+
+impl<T> DerefMut for Measured<T> {
+    fn deref_mut(&mut self) -> &mut T {
+        &mut self.0
+    }
+}

@@ -1,8 +1,7 @@
 //! The normal case: how a request becomes a certified block while the view lasts.
 //!
-//! 1. [`requests`] takes a request in. It waits in the [`request_pool`] until there is [`credit`] for its
-//!    [`weight`], and [`lane`] hands it over to the primary.
-//! 2. [`batching`] lets the primary cut a batch and propose it. [`batches`] keeps each batch, and
+//! 1. [`requests`] takes a request in, and forwards it to the primary when [`crate::flow`] allows.
+//! 2. [`proposal`] lets the primary propose a batch. [`batches`] keeps each batch, and
 //!    fetches those that are missing.
 //! 3. [`agreement`] exchanges PRE-PREPARE, PREPARE and COMMIT, and collects them in a [`slot`].
 //! 4. [`commit`] commits the slot, and hands the slots to the host in order.
@@ -13,15 +12,9 @@
 mod agreement;
 pub(crate) mod attestation;
 mod batches;
-pub(crate) mod batching;
 pub(crate) mod checkpoint;
 mod commit;
-mod credit;
 mod execution;
-pub(crate) mod lane;
-pub(crate) mod request_pool;
+mod proposal;
 mod requests;
-mod senders;
 pub(crate) mod slot;
-mod uplink;
-pub(crate) mod weight;

@@ -5,7 +5,8 @@
 //! may be sent before its own record is durable.
 
 use crate::diagnostics::two_results::TwoResults;
-use crate::recovery::copies::Copies;
+use crate::flow::Post;
+use crate::flow::copies::Copies;
 use crate::verdict::Evidence;
 use quorate_crypto::HashedBatch;
 use quorate_types::mutants::{Mutant, mutant};
@@ -286,6 +287,12 @@ impl Released {
             _ => None,
         });
         self.reserved = self.reserved.into_iter().chain(reservations).max();
+    }
+}
+
+impl Post for Outbox {
+    fn send(&mut self, to: ReplicaId, message: Message) {
+        Outbox::send(self, to, message);
     }
 }
 

@@ -111,7 +111,7 @@ impl<S: Signer> Replica<S> {
         seq: Seq,
         message: CheckedMessage,
     ) -> Verdict {
-        if seq > self.window_end().plus(self.config.parameters.checkpoint_every) {
+        if seq > self.facts().window_end().plus(self.config.parameters.checkpoint_every) {
             return Verdict::Ignored(Ignored::TooFarAhead);
         }
         self.buffer(from, message)

@@ -2,28 +2,22 @@
 
 use crate::config::Config;
 use crate::diagnostics::status::{Phase, ReplicaStatus};
+use crate::facts::{Facts, facts};
+use crate::flow::Flow;
 use crate::input::{Input, Recovered};
+use crate::measured::Measured;
+use crate::monitor::Monitor;
 use crate::normal::attestation::Attestations;
-use crate::normal::batching::BatchTimer;
 use crate::normal::checkpoint::Checkpoints;
-use crate::normal::lane::Lane;
-use crate::normal::request_pool::RequestPool;
 use crate::normal::slot::Slot;
 use crate::outbox::{Outbox, Report};
 use crate::pair::Role;
 use crate::peers::Peers;
 use crate::progress::Progress;
-use crate::recovery::arrivals::Arrivals;
-use crate::recovery::copies::Copies;
 use crate::recovery::handshake::StartupHandshake;
-use crate::recovery::turns::Turns;
 use crate::safety_rules::SafetyRules;
 use crate::timers::{Timer, Timers};
 use crate::verdict::{Evidence, Ignored, Verdict};
-use crate::view::presence::Presence;
-use crate::view::service::Service;
-use crate::view::term::Term;
-use crate::view::turnaround::Turnaround;
 use crate::view::view_state::ViewState;
 use quorate_crypto::{CheckedMessage, Signer, Verified};
 use quorate_types::mutants::{Mutant, mutant};
@@ -53,23 +47,15 @@ pub struct Replica<S> {
     pub(crate) closes: Option<Seq>,
     /// The next slot that this replica would propose as primary.
     pub(crate) next_proposal: Seq,
-    pub(crate) batch_timer: BatchTimer,
-    pub(crate) pool: RequestPool,
     pub(crate) attestations: Attestations,
     pub(crate) checkpoints: Checkpoints,
     /// The first evidence of misbehaviour found against each faulty member.
     pub(crate) evidence: BTreeMap<ReplicaId, Evidence>,
     pub(crate) timers: Timers,
-    pub(crate) turnaround: Turnaround,
-    pub(crate) lane: Lane,
-    pub(crate) copies: Copies,
-    pub(crate) turns: Turns,
-    pub(crate) arrivals: Arrivals,
-    pub(crate) term: Term,
-    pub(crate) presence: Presence,
+    pub(crate) flow: Flow,
+    pub(crate) monitor: Measured<Monitor>,
     /// The last executed block when this replica last declined to lead (V16).
     pub(crate) declined: Option<Seq>,
-    pub(crate) service: Service,
     pub(crate) peers: Peers,
     pub(crate) handshake: StartupHandshake,
     pub(crate) role: Role,
@@ -133,7 +119,7 @@ impl<S: Signer> Replica<S> {
 
     /// The sender of each request in this replica's pool, in order.
     pub fn senders(&self) -> impl Iterator<Item = &PublicKey> {
-        self.pool.senders()
+        self.flow.pool.senders()
     }
 
     fn blank(config: Config, signer: S, now: Monotonic) -> Self {
@@ -148,21 +134,13 @@ impl<S: Signer> Replica<S> {
             obligation: None,
             closes: None,
             next_proposal: Seq::new(1),
-            batch_timer: BatchTimer::default(),
-            pool: RequestPool::new(&config.parameters),
             attestations: Attestations::default(),
             checkpoints: Checkpoints::default(),
             evidence: BTreeMap::new(),
             timers: Timers::default(),
-            turnaround: Turnaround::default(),
-            lane: Lane::default(),
-            copies: Copies::default(),
-            turns: Turns::default(),
-            arrivals: Arrivals::default(),
-            term: Term::default(),
-            presence: Presence::new(config.members.count(), now),
+            flow: Flow::new(&config.parameters),
+            monitor: Measured(Monitor::new(config.members.count(), now)),
             declined: None,
-            service: Service::default(),
             peers: Peers::default(),
             handshake: StartupHandshake::new(config.nonce),
             role: Role::of(&config.members, config.me),
@@ -181,7 +159,7 @@ impl<S: Signer> Replica<S> {
     /// Handles `input`. The caller may pass any input, whatever state the replica is in. Adds
     /// records and effects to `out`. The returned verdict says what the replica did with the input.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) -> Verdict {
-        self.pool.begin_input(now.monotonic);
+        self.flow.pool.begin_input(now.monotonic);
         let verdict = match input {
             Input::Requests(requests) => {
                 self.on_requests(now, None, requests.into_iter().map(Verified::into_inner))
@@ -192,7 +170,7 @@ impl<S: Signer> Replica<S> {
             Input::PrimaryHeard => self.on_primary_heard(out),
             Input::PeerConnected { peer } => self.on_peer_connected(now, peer, out),
             Input::RoundTrip(round_trip) => {
-                self.lane.round_trip = round_trip;
+                self.flow.set_round_trip(round_trip);
                 Verdict::Accepted
             }
             Input::Executed(execution) => self.on_executed(now, execution, out),
@@ -231,7 +209,7 @@ impl<S: Signer> Replica<S> {
             CheckedMessage::ViewChange(view_change) => Some(view_change.statement.signer),
             _ => None,
         };
-        self.presence.note_message(from, signer == Some(from), now.monotonic);
+        self.monitor.presence.note_message(from, signer == Some(from), now.monotonic);
         // Take nothing from such a message: its record would hide the loss from the next start.
         if self.finds_lost_votes(&message, out) {
             return Verdict::Ignored(Ignored::TooFarAhead);
@@ -284,7 +262,11 @@ impl<S: Signer> Replica<S> {
                 Timer::Supply => self.on_supply_timer(now, out),
                 Timer::Tick => self.on_tick(now, out),
                 Timer::Fetch => self.on_fetch_timer(now, out),
-                Timer::Gather => self.on_gather_timer(now),
+                Timer::Gather => {
+                    if let Some(at) = self.flow.on_gather_timer(&facts!(self), now) {
+                        self.timers.set(Timer::Gather, at);
+                    }
+                }
                 // `settle` compares these deadlines with the time after every input.
                 Timer::Pair | Timer::Order | Timer::Term => {}
             }
@@ -313,19 +295,19 @@ impl<S: Signer> Replica<S> {
         self.propose(now, out);
         self.execute_committed(out);
         self.catch_up(now, out);
-        self.watch_arrivals(now.monotonic);
+        self.flow.watch_arrivals(&facts!(self), now.monotonic, self.monitor.is_service_bad());
         self.update_order_timer(now, out);
         self.judge_service(now, out);
-        if self.turnaround.overdue.is_some() || self.service.suspects {
+        if self.monitor.overdue().is_some() || self.monitor.suspects_service() {
             self.consider_view_change(now, out);
         }
         self.update_request_timer(now);
-        self.plead_in_doubt(now, out);
+        self.flow.plead_in_doubt(&facts!(self), self.doubts_primary(), now, out);
         self.update_periodic_timers(now);
     }
 
     fn update_periodic_timers(&mut self, now: Now) {
-        if (self.pool.has_ready() || self.pool.has_timed()) && !self.timers.is_set(Timer::Forward) {
+        if (self.flow.pool.has_ready() || self.flow.pool.has_timed()) && !self.timers.is_set(Timer::Forward) {
             self.timers.set(Timer::Forward, now.monotonic.plus(self.config.tuning.forward));
         }
         if self.obligation.is_some() && !self.timers.is_set(Timer::Tick) {
@@ -343,7 +325,7 @@ impl<S: Signer> Replica<S> {
 
     /// When the host must send the next [`Input::Deadline`].
     pub fn next_deadline(&self) -> Option<Monotonic> {
-        self.timers.next().into_iter().chain(self.service.deadline).min()
+        self.timers.next().into_iter().chain(self.monitor.service_deadline()).min()
     }
 
     /// Why this replica would refuse to sign `statement`, or `None` if it may sign. The simulator
@@ -369,18 +351,18 @@ impl<S: Signer> Replica<S> {
             phase: self.phase(),
             stable_checkpoint: self.progress.stable_checkpoint(),
             local_checkpoint: self.progress.local_checkpoint(),
-            proposed: self.highest_proposed(),
+            proposed: self.facts().highest_proposed(),
             prepared: self.highest_prepared(),
             committed: self.progress.committed(),
             executed: self.progress.executed(),
             certified: self.attestations.certified(),
             two_results: self.two_results_at(),
-            pool_requests: self.pool.len(),
-            pool_bytes: self.pool.bytes(),
-            waiting: self.pool.len() > 0 || self.progress.committed() < self.highest_proposed(),
+            pool_requests: self.flow.pool.len(),
+            pool_bytes: self.flow.pool.bytes(),
+            waiting: self.flow.pool.len() > 0 || self.progress.committed() < self.facts().highest_proposed(),
             suspicion: self.suspicion(),
             is_term_overdue: self.term_is_overdue(),
-            bad_service: self.lasting_bad_service(),
+            bad_service: self.monitor.lasting_bad_service(&self.facts()),
             doubted: self
                 .peers
                 .suspicions(self.view.number())
@@ -425,6 +407,10 @@ impl<S: Signer> Replica<S> {
         }
     }
 
+    pub(crate) fn facts(&self) -> Facts<'_> {
+        facts!(self)
+    }
+
     pub(crate) fn me(&self) -> ReplicaId {
         self.config.me
     }
@@ -450,12 +436,6 @@ impl<S: Signer> Replica<S> {
         self.primary() == self.me()
     }
 
-    /// The highest slot in which this replica votes.
-    pub(crate) fn window_end(&self) -> Seq {
-        let end = self.progress.stable_checkpoint().plus(self.config.parameters.window);
-        self.closes.map_or(end, |last| last.min(end))
-    }
-
     /// Whether this replica may sign statements. It may if it has completed the HELLO handshake
     /// (D6), is not a learner (L1), and has not halted (K4). A standby never may (P3).
     pub(crate) fn can_vote(&self) -> bool {
@@ -472,12 +452,6 @@ impl<S: Signer> Replica<S> {
         let certified = self.attestations.certified();
         let (executed, stable_checkpoint) = (self.progress.executed(), self.progress.stable_checkpoint());
         Position { executed, certified, stable_checkpoint, view: self.view.number() }
-    }
-
-    /// The highest slot that has a proposal or has been executed.
-    pub(crate) fn highest_proposed(&self) -> Seq {
-        let proposed = self.slots.iter().rev().find(|(_, slot)| !slot.pre_prepares.is_empty());
-        proposed.map_or(self.progress.executed(), |(seq, _)| (*seq).max(self.progress.executed()))
     }
 
     fn highest_prepared(&self) -> Seq {
@@ -500,7 +474,7 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn slot_mut(&mut self, seq: Seq) -> Option<&mut Slot> {
         let near = self.progress.executed().plus(2 * limits::FETCH_BLOCKS as u64);
         let transferred = seq <= self.progress.stable_checkpoint() && seq > near;
-        if seq <= self.progress.local_checkpoint() || seq > self.window_end() || transferred {
+        if seq <= self.progress.local_checkpoint() || seq > self.facts().window_end() || transferred {
             return None;
         }
         Some(self.slots.entry(seq).or_default())

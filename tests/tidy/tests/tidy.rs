@@ -125,6 +125,23 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
+/// A review of safety skips these folders.
+#[test]
+fn flow_control_and_the_monitor_can_neither_sign_nor_log() {
+    let mut files = Vec::new();
+    for folder in ["flow", "monitor"].map(|name| root().join("crates/pbft/src").join(name)) {
+        sources(&folder, &mut files);
+        files.push(folder.with_extension("rs"));
+    }
+    assert!(files.len() > 15);
+    for path in files.iter().filter(|path| !path.ends_with("tests.rs")) {
+        let text = std::fs::read_to_string(path).unwrap();
+        let mut words = text.split(|c: char| !c.is_alphanumeric());
+        let found = words.find(|word| ["Replica", "Outbox", "Signer", "SafetyRules"].contains(word));
+        assert_eq!(found, None, "{}", path.display());
+    }
+}
+
 #[test]
 fn nothing_banned_is_in_the_sources() {
     let mut files = Vec::new();

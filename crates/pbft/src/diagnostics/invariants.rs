@@ -26,7 +26,7 @@ impl<S: Signer> Replica<S> {
             // the simulator's own checkers detect each mutant.
             return;
         }
-        self.progress.check(self.window_end(), self.catching_up);
+        self.progress.check(self.facts().window_end(), self.catching_up);
         if cfg!(debug_assertions) {
             for (name, size, bound) in self.sizes() {
                 let (progress, catching_up) = (&self.progress, self.catching_up);
@@ -67,7 +67,7 @@ impl<S: Signer> Replica<S> {
             ("requested batches", self.peers.requested_batches.len(), held),
             ("early messages", self.peers.most_future(), limits::FUTURE_MESSAGES_PER_PEER),
             ("blocks that await a standby", self.role.primary().map_or(0, Primary::size), held),
-            ("bytes of requests", self.pool.bytes(), limits::POOL_BYTES),
+            ("bytes of requests", self.flow.pool.bytes(), limits::POOL_BYTES),
         ]
         .into_iter()
     }

@@ -1,7 +1,7 @@
 //! The status that a replica reports about itself. `quorate status` and the metrics display this
 //! status. The host also uses it to filter incoming messages before they reach the core.
 
-use crate::view::service::BadService;
+use crate::monitor::service::BadService;
 use quorate_types::{Epoch, ReplicaId, Seq, Suspicion, View};
 
 /// A replica's progress and current activity.

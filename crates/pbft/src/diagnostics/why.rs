@@ -98,10 +98,10 @@ pub enum WaitTimer {
 impl<S: Signer> Replica<S> {
     /// What this replica waits for at the time `now`.
     pub fn waits(&self, now: Monotonic) -> Waits {
-        let since = self.pool.oldest_ready().map(|since| now.since(since));
+        let since = self.flow.pool.oldest_ready().map(|since| now.since(since));
         Waits {
             quorum: self.quorums().strong(),
-            requests: self.pool.len(),
+            requests: self.flow.pool.len(),
             oldest: since,
             slot: self.slot_wait(),
             view_change: self.view_change_wait(),
@@ -126,7 +126,7 @@ impl<S: Signer> Replica<S> {
         // future. The request timer starts at that time, so a running timer shows that the replica
         // already expects a proposal.
         let obliged = self.obligation.is_some() && self.timers.is_set(Timer::Request);
-        let expected = self.pool.len() > 0 || self.highest_proposed() >= seq || obliged;
+        let expected = self.flow.pool.len() > 0 || self.facts().highest_proposed() >= seq || obliged;
         let Some(slot) = self.slots.get(&seq) else {
             return if expected { wait(SlotStep::Proposal, Vec::new()) } else { None };
         };
@@ -177,7 +177,7 @@ impl<S: Signer> Replica<S> {
     }
 
     fn checkpoint_wait(&self) -> Option<(Seq, Vec<ReplicaId>)> {
-        if self.progress.committed() < self.window_end() {
+        if self.progress.committed() < self.facts().window_end() {
             return None;
         }
         // Report the highest checkpoint that any member has signed. The window moves furthest if

@@ -1,5 +1,6 @@
 //! The normal case: PRE-PREPARE, PREPARE and COMMIT (N2 – N6).
 
+use crate::facts::facts;
 use crate::normal::slot::{PrePrepare, Tallied, Vote, tally};
 use crate::outbox::Outbox;
 use crate::replica::Replica;
@@ -46,7 +47,7 @@ impl<S: Signer> Replica<S> {
         if seq <= self.progress.stable_checkpoint() || seq <= self.progress.local_checkpoint() {
             return Verdict::Ignored(Ignored::Stale);
         }
-        if seq > self.window_end() {
+        if seq > self.facts().window_end() {
             let message = quorate_crypto::CheckedMessage::Proposal { pre_prepare, batch };
             return self.buffer_beyond_window(from, seq, message);
         }
@@ -59,7 +60,7 @@ impl<S: Signer> Replica<S> {
         }
         self.check_primary_clock(now, seq, batch.batch().time, out);
         if from == self.primary() {
-            self.arrivals.note_delivery(seq, now.monotonic);
+            self.flow.note_delivery(seq, now.monotonic);
         }
         let verdict = self.check_batch(now, &batch);
         self.hold_batch(seq, batch);
@@ -150,9 +151,10 @@ impl<S: Signer> Replica<S> {
             return;
         };
         if seq > self.progress.committed() {
-            self.pool.assign(seq, &batch);
+            self.flow.pool.assign(seq, &batch);
         }
-        self.time_commit(seq, now);
+        let facts = &facts!(self);
+        self.monitor.time_commit(facts, seq, now);
         if self.safety.abstains(self.view.number(), seq) {
             hit("a restarted replica abstains");
             return;
@@ -207,7 +209,7 @@ impl<S: Signer> Replica<S> {
             let from = signed.signer;
             return self.buffer_future(from, view, quorate_crypto::CheckedMessage::Vote(signed));
         }
-        if seq > self.window_end() {
+        if seq > self.facts().window_end() {
             let from = signed.signer;
             return self.buffer_beyond_window(from, seq, quorate_crypto::CheckedMessage::Vote(signed));
         }
@@ -361,7 +363,7 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let digest = proposed.digest;
-        if self.is_reproposed(seq) {
+        if self.facts().is_reproposed(seq) {
             self.prepare_reproposed(now, seq, out);
             return;
         }
@@ -396,7 +398,7 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let (next, end) =
-            (self.progress.committed().max(self.progress.stable_checkpoint()), self.window_end());
+            (self.progress.committed().max(self.progress.stable_checkpoint()), self.facts().window_end());
         if self.n() > 1 && self.safety.reserved_to() < end.min(next.plus(RESERVED_SLOTS / 2)) {
             self.safety.reserve(end.min(next.plus(RESERVED_SLOTS)), out);
         }

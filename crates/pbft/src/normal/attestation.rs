@@ -8,8 +8,8 @@ use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
-    BlockCertificate, CertificateKind, CheckpointProof, Digest, Message, Monotonic, ReplicaId, Seq, Signature,
-    SignedStatement, Statement, StatementKind, limits,
+    BlockCertificate, CertificateKind, CheckpointProof, Digest, Message, Monotonic, ReplicaId, Seq,
+    Signature, SignedStatement, Statement, StatementKind, limits,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -197,7 +197,7 @@ impl<S: Signer> Replica<S> {
         if self.attestations.holds(seq) {
             return Verdict::Ignored(Ignored::Duplicate);
         }
-        if seq > self.window_end() || self.overtaken().contains(&seq) {
+        if seq > self.facts().window_end() || self.overtaken().contains(&seq) {
             return Verdict::Ignored(Ignored::TooFarAhead);
         }
         let tally = self.attestations.tallies.entry(seq).or_default();

@@ -1,6 +1,7 @@
 //! How a replica handles batches: it keeps them in memory, writes them to its log, and fetches
 //! missing batches by their digest. See clause V9 and section D of `docs/internals/protocol.md`.
 
+use crate::facts::facts;
 use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
@@ -65,26 +66,24 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
-    /// Whether f + 1 peers, or all that have sent a STATUS, say that they have the certified block `seq`.
-    pub(crate) fn peers_have_certified(&self, seq: Seq) -> bool {
-        let ahead = self.peers.status.values().filter(|status| status.certified >= seq).count();
-        ahead >= self.peers.status.len().clamp(1, self.quorums().weak())
-    }
-
     /// V9, R4: asks for the batch that slot `seq` lacks, at most once between two STATUSes.
     pub(crate) fn fetch_missing_batch(&mut self, seq: Seq, out: &mut Outbox) {
         let (view, strong) = (self.view.number(), self.quorums().strong());
         let Some(slot) = self.slots.get(&seq) else { return };
-        let Some(digest) = slot.missing_batch(view, strong).filter(|_| !self.is_coming(seq)) else { return };
+        let Some(digest) =
+            slot.missing_batch(view, strong).filter(|_| !self.flow.is_coming(&self.facts(), seq))
+        else {
+            return;
+        };
         if self.peers.requested_batches.insert(seq, digest) == Some(digest) {
             return;
         }
         let fetch = Message::Notice(Notice::Fetch(Fetch::Batch { seq, digest }));
-        if self.is_reproposed(seq) {
+        if self.facts().is_reproposed(seq) {
             return out.broadcast(fetch);
         }
         // A replica that is behind fetches the certified blocks from one peer (T1), and needs no second source.
-        if self.peers_have_certified(seq) {
+        if self.facts().peers_have_certified(seq) {
             self.peers.fetch.is_wanted = true;
             return;
         }
@@ -95,10 +94,8 @@ impl<S: Signer> Replica<S> {
         };
         let mut peers = Vec::from_iter(ReplicaId::all(self.n()).filter(|peer| *peer != self.me()));
         peers.sort_by_key(|peer| (*peer != self.primary(), !has_voted(*peer)));
-        let first_look = u32::from(self.is_left_out());
-        let looks = self.arrivals.looks.entry(seq).or_insert(first_look);
-        *looks = looks.saturating_add(1);
-        let count = if *looks < LOOKS_UNTIL_ALL { looks.ilog2() as usize + 1 } else { peers.len() };
+        let looks = self.flow.look_for_batch(&facts!(self), seq);
+        let count = if looks < LOOKS_UNTIL_ALL { looks.ilog2() as usize + 1 } else { peers.len() };
         peers.into_iter().take(count).for_each(|peer| out.send(peer, fetch.clone()));
     }
 }

@@ -97,7 +97,7 @@ impl<S: Signer> Replica<S> {
         if !seq.is_checkpoint(self.config.parameters.checkpoint_every) {
             return Verdict::Ignored(Ignored::Invalid);
         }
-        if seq > self.window_end() {
+        if seq > self.facts().window_end() {
             let highest = self.checkpoints.beyond.entry(signed.signer).or_insert(seq);
             *highest = (*highest).max(seq);
             self.notice_being_behind(out);
@@ -122,7 +122,7 @@ impl<S: Signer> Replica<S> {
     /// K5: starts to catch up once f + 1 members have signed checkpoints beyond this replica's
     /// window. At least one of these members is correct, so this replica really is behind.
     fn notice_being_behind(&mut self, out: &mut Outbox) {
-        let end = self.window_end();
+        let end = self.facts().window_end();
         let beyond = self.checkpoints.beyond.values().filter(|seq| **seq > end).count();
         if beyond >= self.quorums().weak() && !self.catching_up {
             let to = self.checkpoints.beyond.values().copied().max().unwrap_or(end);
@@ -181,7 +181,7 @@ impl<S: Signer> Replica<S> {
         out.record(Record::StableCheckpoint(certificate.clone()));
         self.progress.prove_checkpoint(certificate);
         self.checkpoints.tallies.retain(|other, _| *other > seq);
-        let end = self.window_end();
+        let end = self.facts().window_end();
         self.checkpoints.beyond.retain(|_, other| *other > end);
         if self.progress.executed() < seq {
             hit("a checkpoint is adopted without execution");

@@ -126,7 +126,7 @@ impl<S: Signer> Replica<S> {
 
     /// N9: hands each committed slot to execution exactly once, in order.
     pub(crate) fn execute_committed(&mut self, out: &mut Outbox) {
-        while !self.execution_is_full() && self.installing.is_none() && !self.halted {
+        while !self.facts().execution_is_full() && self.installing.is_none() && !self.halted {
             let seq = self.progress.committed().next();
             if !self.is_of_this_epoch(seq) {
                 return;
@@ -140,8 +140,8 @@ impl<S: Signer> Replica<S> {
             };
             let in_this_view = self.view_of_commit(seq) == Some(self.view.number());
             let displaced = match &batch {
-                Some(batch) => self.pool.assign(seq, batch),
-                None => self.pool.unassign(seq),
+                Some(batch) => self.flow.pool.assign(seq, batch),
+                None => self.flow.pool.unassign(seq),
             };
             // The primary has equivocated, and so stopped the timers of this replica's requests.
             if displaced && in_this_view && !self.is_primary() {

@@ -1,6 +1,7 @@
 //! What a replica does after its host has executed a block, and when a peer sends a certified block
 //! (N9, T1).
 
+use crate::facts::facts;
 use crate::input::ExecutedSlot;
 use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
@@ -18,32 +19,18 @@ impl<S: Signer> Replica<S> {
     /// If the block does not directly follow the previously executed block (N9).
     pub(crate) fn on_executed(&mut self, now: Now, execution: ExecutedSlot, out: &mut Outbox) -> Verdict {
         let ExecutedSlot { seq, header_hash, time, consumed, costs, pending_work } = execution;
-        let waiting = self.pool.len();
+        let waiting = self.flow.pool.len();
         self.progress.execute(seq, time);
         self.headers.insert(seq, header_hash);
-        self.judge_time(now, seq, time);
-        self.presence.note_block(now.monotonic);
+        let facts = &facts!(self);
+        self.monitor.note_executed(facts, now, seq, time);
         self.apply_pending_work(pending_work, out);
-        self.batch_timer.note_executed(self.pool.count_under_way());
-        if let Some((batch, committed)) = self.pool.batch_of(seq) {
-            // C6: behind a backlog, a key's next request takes longer to appear.
-            let horizons = if self.progress.committed() > seq { 16 } else { 0 };
-            self.lane.senders.expire(now.monotonic, self.horizon() * horizons);
-            let until = now.monotonic.plus(self.horizon());
-            // Void entries cost their senders nothing, since a faulty primary can repeat anybody's old requests.
-            let mut costs = consumed.iter().zip(costs.into_iter().chain(std::iter::repeat(0))).peekable();
-            let block = Vec::from_iter(batch.batch().transactions.iter().map(|one| {
-                (one, costs.next_if(|(nonce, _)| **nonce == one.transaction.nonce()).map(|(_, cost)| cost))
-            }));
-            let extra = self.on_the_links();
-            self.lane.senders.note_executed(&block, extra, [committed, now.monotonic, until]);
-        }
-        self.pool.release(seq, &consumed);
-        if self.pool.len() < waiting || self.view.suspicion() == Some(Suspicion::RequestTimeout) {
+        self.flow.note_executed(&facts!(self), now, seq, &consumed, costs);
+        if self.flow.pool.len() < waiting || self.view.suspicion() == Some(Suspicion::RequestTimeout) {
             self.note_progress(out);
         }
         if mutant(Mutant::AnyExecutionRestartsTimer) {
-            self.turnaround.restart_watches();
+            self.monitor.restart_watches();
         }
         self.attest(seq, header_hash, out);
         self.send_stored(out);
@@ -60,9 +47,9 @@ impl<S: Signer> Replica<S> {
         if mutant(Mutant::KeepRemovedRequests) {
             return Verdict::Accepted;
         }
-        let before = self.pool.len();
-        self.pool.remove_senders(senders);
-        if self.pool.len() < before {
+        let before = self.flow.pool.len();
+        self.flow.pool.remove_senders(senders);
+        if self.flow.pool.len() < before {
             hit("waiting requests of a removed sender are dropped");
         }
         Verdict::Accepted
@@ -93,7 +80,7 @@ impl<S: Signer> Replica<S> {
         // slots much later, or skip them by fetching a state (T4). So remove the requests now.
         for (seq, _) in self.slots.range(overtaken.clone()) {
             hit("overtaken slots are dropped");
-            self.pool.release(*seq, &[]);
+            self.flow.pool.release(*seq, &[]);
         }
         self.slots.retain(|seq, _| !overtaken.contains(seq));
         self.attestations.tallies.retain(|seq, _| !overtaken.contains(seq));
@@ -120,7 +107,7 @@ impl<S: Signer> Replica<S> {
         }
         let parameters = &self.config.parameters;
         if self.view.extend_streak(parameters.checkpoint_every, parameters.view_timeout()) {
-            self.turnaround.halve_limit();
+            self.monitor.halve_limit();
         }
     }
 
@@ -153,14 +140,5 @@ impl<S: Signer> Replica<S> {
         out.record(quorate_types::Record::Block(std::sync::Arc::new(block.to_certified_block())));
         self.peers.fetch.brought = Some(block.batch.as_ref().map_or(0, |batch| batch.batch().size()));
         Verdict::Accepted
-    }
-
-    /// Whether the queue of committed slots that await execution is full. The queue is limited
-    /// because slots would otherwise pile up in a replica with a slow disk. While the queue is
-    /// full, newly committed slots wait outside it. The stable checkpoint may meanwhile move past a
-    /// waiting slot. The replica then fetches that slot's certified block later (N9).
-    pub(crate) fn execution_is_full(&self) -> bool {
-        let most = self.config.parameters.window.max(2 * limits::FETCH_BLOCKS as u64);
-        self.progress.committed().above(self.progress.executed()) >= most
     }
 }

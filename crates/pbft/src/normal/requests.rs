@@ -1,25 +1,28 @@
 //! How a replica takes in requests, and removes them from its pool (C2).
 
+use crate::facts::facts;
+use crate::outbox::Outbox;
 use crate::replica::Replica;
+use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{HashedTransaction, Signer};
-use quorate_types::{LedgerTime, Now, ReplicaId, TransactionId, TransactionNonce};
+use quorate_types::{Now, ReplicaId, TransactionId, TransactionNonce};
 
 impl<S: Signer> Replica<S> {
     /// Whether the transaction `id` waits here for execution.
     pub fn has_request(&self, id: &TransactionId) -> bool {
-        self.pool.contains(id)
+        self.flow.pool.contains(id)
     }
 
     /// Whether this replica answers for a request with `nonce`. Either a block then uses the nonce, or
     /// [`Self::dropped`] names the request.
     pub fn has_nonce(&self, nonce: TransactionNonce) -> bool {
-        self.pool.has_own(nonce)
+        self.flow.pool.has_own(nonce)
     }
 
     /// The requests that the last input removed without an outcome. The host must answer their clients (C5).
     pub fn dropped(&self) -> &[HashedTransaction] {
-        &self.pool.flow.dropped
+        self.flow.pool.dropped()
     }
 
     /// C2: takes in requests from clients, or from the peer `from`. What a peer sends to the primary is a
@@ -39,8 +42,8 @@ impl<S: Signer> Replica<S> {
                 _ if !asked.within_limits(self.config.parameters.max_transaction_bytes) => {
                     Err(Ignored::Invalid)
                 }
-                Some(member) if leads => self.pool.insert_handed(request, member, now),
-                _ => self.pool.insert(request, from, now),
+                Some(member) if leads => self.flow.pool.insert_handed(request, member, now),
+                _ => self.flow.pool.insert(request, from, now),
             };
             verdict = taken.map_or_else(Verdict::Ignored, |()| verdict);
         }
@@ -53,11 +56,22 @@ impl<S: Signer> Replica<S> {
     /// executed. If it stayed in the pool, the request timer would expire and this replica would
     /// suspect a correct primary.
     pub(crate) fn drop_expired(&mut self, now: Now) {
-        self.pool.remove_expired(self.surely_past(now));
+        self.flow.pool.remove_expired(self.facts().surely_past(now));
     }
 
-    pub(crate) fn surely_past(&self, now: Now) -> LedgerTime {
-        let by_clock = LedgerTime(now.wall.0).minus_millis(2 * self.config.parameters.max_clock_skew_ms);
-        self.progress.ledger_time().max(by_clock)
+    /// C6: forwards the requests that flow control lets go.
+    pub(crate) fn hand_over(&mut self, now: Now, out: &mut Outbox) {
+        if let Some(at) = self.flow.hand_over(&facts!(self), self.monitor.reading(now.monotonic), now, out) {
+            self.timers.set_no_later(Timer::Forward, at);
+        }
+    }
+
+    /// C7, V14: pleads with the requests that have waited too long.
+    pub(crate) fn on_forward_timer(&mut self, now: Now, out: &mut Outbox) {
+        let facts = &facts!(self);
+        self.flow.plead_again(facts, self.monitor.lane_is_late(facts, &self.flow, now.monotonic), now, out);
+        if let Some(ages) = self.monitor.pleads_after(facts, now.monotonic) {
+            self.flow.plead_with_late(facts, ages, now, out);
+        }
     }
 }

@@ -42,7 +42,9 @@ impl<S: Signer> Replica<S> {
     fn is_beyond_log(&mut self, epoch: Epoch, height: Seq) -> bool {
         match epoch.cmp(&self.epoch()) {
             Ordering::Less => false,
-            Ordering::Equal if mutant(Mutant::IgnoreOwnCheckpoint) => height > self.highest_proposed(),
+            Ordering::Equal if mutant(Mutant::IgnoreOwnCheckpoint) => {
+                height > self.facts().highest_proposed()
+            }
             Ordering::Equal => height > self.end_of_log(),
             Ordering::Greater => {
                 hit("pair: the standby is in a later epoch");
@@ -60,6 +62,6 @@ impl<S: Signer> Replica<S> {
     /// The last slot that this replica knows to be taken. The stable checkpoint is above all slots
     /// of a replica that still lacks the state with which it begins.
     pub(super) fn end_of_log(&self) -> Seq {
-        self.highest_proposed().max(self.progress.stable_checkpoint())
+        self.facts().highest_proposed().max(self.progress.stable_checkpoint())
     }
 }

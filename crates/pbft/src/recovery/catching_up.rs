@@ -2,7 +2,7 @@
 //! replica must fetch the state of a checkpoint instead (K5, T1). If it lacks very many, it fetches
 //! both, and the quicker way wins.
 
-use crate::normal::weight::crossing_time;
+use crate::flow::weight::crossing_time;
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
 use crate::timers::Timer;
@@ -48,16 +48,9 @@ impl<S: Signer> Replica<S> {
     /// Whether this replica lacks earlier blocks and therefore cannot execute the slots that the
     /// other members are voting on.
     fn is_behind(&self) -> bool {
-        let end = self.window_end();
+        let end = self.facts().window_end();
         let beyond = self.checkpoints.beyond.values().filter(|seq| **seq > end).count();
         self.progress.stable_checkpoint() > self.progress.executed() || beyond >= self.quorums().weak()
-    }
-
-    /// N1: whether this replica has every slot up to the stable checkpoint, but is still executing them.
-    /// Under heavy load, that holds for the slowest replica at every checkpoint.
-    pub(crate) fn only_execution_lags(&self) -> bool {
-        let stable = self.progress.stable_checkpoint();
-        self.progress.executed() < stable && stable <= self.progress.committed()
     }
 
     /// Requests the next blocks when a FETCH is due, and detects when this replica has caught up.

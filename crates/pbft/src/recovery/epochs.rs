@@ -26,7 +26,7 @@ impl<S: Signer> Replica<S> {
         let (None, Some(last)) = (self.closes, closes) else { return };
         self.closes = closes;
         self.void_slots_beyond_end();
-        self.pool.unassign_above(last);
+        self.flow.pool.unassign_above(last);
         self.close_epoch(out);
     }
 

@@ -1,7 +1,8 @@
 //! Answers the FETCHes of peers, within a budget of bytes for each peer (V8, V9, T1, R1).
 
+use crate::flow::copies::STATEMENT_BYTES;
 use crate::outbox::{Effect, Outbox};
-use crate::recovery::repair::{STATEMENT_BYTES, held_for, without};
+use crate::recovery::repair::{held_for, without};
 use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
@@ -52,7 +53,7 @@ impl<S: Signer> Replica<S> {
         if !self.may_give(now, from, bytes) {
             return Verdict::Ignored(Ignored::OverBudget);
         }
-        if self.copies.admits(from, &message, now.monotonic, out) {
+        if self.flow.copies().admits(from, &message, now.monotonic, out) {
             out.send(from, message);
         } else if let Some((_, given)) = self.peers.fetched.get_mut(&from) {
             *given -= bytes;

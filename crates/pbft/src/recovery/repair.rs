@@ -1,12 +1,13 @@
 //! Retransmission of lost messages (R1). Each replica reports what it holds in a STATUS, and its
 //! peers resend what is missing. They take turns with what any of them could send (R5).
 
+use crate::facts::facts;
+use crate::flow::copies::{LARGE_BYTES, STATEMENT_BYTES};
+use crate::flow::responders::{Lack, Turn};
+use crate::flow::signal::Signal;
+use crate::flow::weight::crossing_time;
 use crate::normal::slot::{Slot, Vote, bit, bitmap};
-use crate::normal::weight::crossing_time;
 use crate::outbox::{Effect, Outbox};
-use crate::recovery::copies::LARGE_BYTES;
-use crate::recovery::signal::Signal;
-use crate::recovery::turns::{Lack, Turn};
 use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
@@ -24,10 +25,6 @@ use std::time::Duration;
 /// peer that is missing more catches up by fetching certified blocks instead.
 const ATTESTS_PER_STATUS: usize = 16;
 
-/// The assumed size of a statement, a header or one signature of a certificate. A replica uses this
-/// size to limit how many bytes it resends to a peer (`repair_bytes`).
-pub(crate) const STATEMENT_BYTES: usize = 256;
-
 /// The minimum interval between two rounds of retransmission to the same peer.
 const REPAIR_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -42,7 +39,7 @@ impl<S: Signer> Replica<S> {
         seqs.extend(
             (self.progress.executed().next().get()..end.get())
                 .map(Seq::new)
-                .filter(|seq| self.is_coming(*seq)),
+                .filter(|seq| self.flow.is_coming(&self.facts(), *seq)),
         );
         let status = |seq| self.slot_status(seq, self.slots.get(&seq).unwrap_or(&Slot::default()));
         let slots = seqs.into_iter().take(limits::STATUS_SLOTS).map(status).collect();
@@ -71,7 +68,7 @@ impl<S: Signer> Replica<S> {
     fn owes_commit(&self, seq: Seq, slot: &Slot) -> bool {
         let prepared =
             slot.prepared.as_ref().is_some_and(|certificate| certificate.view == self.view.number());
-        self.view.is_active() && !prepared && self.is_reproposed(seq)
+        self.view.is_active() && !prepared && self.facts().is_reproposed(seq)
     }
 
     fn slot_status(&self, seq: Seq, slot: &Slot) -> SlotStatus {
@@ -83,12 +80,12 @@ impl<S: Signer> Replica<S> {
         let proposed = slot.pre_prepares.iter().find(|proposed| proposed.view == self.view.number());
         SlotStatus {
             seq,
-            proposal: self.is_coming(seq)
+            proposal: self.flow.is_coming(&self.facts(), seq)
                 || proposed.is_some_and(|proposed| slot.holds_batch(&proposed.digest)),
             committed: slot.committed.is_some(),
             wants_batch: slot
                 .missing_batch(self.view.number(), self.quorums().strong())
-                .filter(|_| !self.is_coming(seq)),
+                .filter(|_| !self.flow.is_coming(&self.facts(), seq)),
             prepares: current(&slot.prepares),
             commits: current(&slot.commits),
         }
@@ -117,9 +114,9 @@ impl<S: Signer> Replica<S> {
         if now.monotonic.since(self.last_change.1) < self.config.tuning.stall {
             return false;
         }
-        self.progress.executed() < self.highest_proposed().max(self.announced())
+        self.progress.executed() < self.facts().highest_proposed().max(self.flow.announced(&self.facts()))
             || self.slots.range(..=self.progress.executed()).any(|(seq, slot)| self.owes_commit(*seq, slot))
-            || self.pool.len() > 0
+            || self.flow.pool.len() > 0
             || self.attestations.certified() < self.progress.executed()
             || !self.checkpoints.tallies.is_empty()
             || self.standby_lags()
@@ -143,10 +140,8 @@ impl<S: Signer> Replica<S> {
             Notice::Ping { .. } => Verdict::Ignored(Ignored::Unasked),
             Notice::Pong { number } => {
                 match Signal::of(number) {
-                    Some(Signal::Coming { view, seq, bytes }) => {
-                        self.arrivals.announce(from, view, seq, bytes)
-                    }
-                    Some(fence) => self.copies.answered(from, fence, now.monotonic),
+                    Some(Signal::Coming { view, seq, bytes }) => self.flow.announce(from, view, seq, bytes),
+                    Some(fence) => self.flow.copies().answered(from, fence, now.monotonic),
                     None => return Verdict::Ignored(Ignored::Unasked),
                 }
                 Verdict::Accepted
@@ -163,17 +158,12 @@ impl<S: Signer> Replica<S> {
             out.send(peer, Message::Notice(Notice::Hello(self.handshake.hello())));
         }
         self.send_stored(out);
-        self.copies.reconnected(peer);
-        self.turns.reconnected(peer);
-        if peer == self.primary() {
-            self.arrivals.lost = self.arrivals.lost.max(self.announced());
-        }
-        let lost = self.arrivals.reconnected(peer);
+        let lost = self.flow.reconnected(&facts!(self), peer);
         out.send(peer, Message::Notice(Notice::Status(self.own_status())));
         if peer == self.primary() && self.view.is_active() {
-            let crossing = crossing_time(self.pool.ready_weight().bytes + lost, self.view.timeout());
-            self.turnaround.resent(now.monotonic, crossing);
-            self.resend_lane(peer, now, out);
+            let crossing = crossing_time(self.flow.pool.ready_weight().bytes + lost, self.view.timeout());
+            self.monitor.resent(now.monotonic, crossing);
+            self.flow.resend_lane(&facts!(self), peer, now, out);
         }
         if self.is_primary() && self.view.is_active() && self.can_vote() {
             self.announce_again(peer, now, out);
@@ -193,7 +183,7 @@ impl<S: Signer> Replica<S> {
                 answers.send(to, Message::Proposal(proposal));
             }
         }
-        out.answer(answers, &mut self.copies, now.monotonic);
+        out.answer(answers, self.flow.copies(), now.monotonic);
     }
 
     /// R1: stores the STATUS of peer `from` and sends the peer what it lacks, at most once per
@@ -209,7 +199,7 @@ impl<S: Signer> Replica<S> {
         self.peers.status.insert(from, status.clone());
         // Repair needs commit certificates, which a restart loses (N7), or votes in an active view.
         let is_stalled = now.monotonic.since(self.last_change.1) >= self.config.tuning.status_idle
-            && !self.is_coming(self.progress.committed().next());
+            && !self.flow.is_coming(&self.facts(), self.progress.committed().next());
         if status.local_checkpoint > self.progress.executed()
             || (is_stalled && status.certified > self.progress.committed())
             || status.certified > self.attestations.certified().plus(ATTESTS_PER_STATUS as u64)
@@ -219,13 +209,14 @@ impl<S: Signer> Replica<S> {
         if !self.may_repair(from, now) {
             return Verdict::Accepted;
         }
-        let (mut turn, mut answers) = (self.begin_turn(from, now.monotonic), Outbox::new());
+        let (mut turn, mut answers) =
+            (self.flow.begin_turn(&facts!(self), from, now.monotonic), Outbox::new());
         self.repair_view(&mut turn, &status, &mut answers);
         self.repair_checkpoint(&mut turn, &status, &mut answers);
         self.repair_slots(now, &mut turn, &status, &mut answers);
-        out.answer(answers, &mut self.copies, now.monotonic);
+        out.answer(answers, self.flow.copies(), now.monotonic);
         self.repair_attests(now, &mut turn, &status, out);
-        self.turns.end(turn);
+        self.flow.end_turn(turn);
         Verdict::Accepted
     }
 
@@ -300,10 +291,8 @@ impl<S: Signer> Replica<S> {
         for (seq, slot) in owed.chain(self.slots.range(first..end)) {
             let held = status.slots.iter().find(|held| held.seq == *seq);
             // The STATUS may be older than the announcement of a proposal that has just arrived.
-            let is_new = |at| now.monotonic.since(at) < self.config.tuning.stall + self.lane.round_trip;
             if held.is_none_or(|held| !held.proposal)
-                && *seq <= self.announced()
-                && self.arrivals.time_of(*seq).is_some_and(is_new)
+                && self.flow.has_just_arrived(&self.facts(), *seq, now.monotonic)
             {
                 continue;
             }
@@ -423,7 +412,7 @@ impl<S: Signer> Replica<S> {
     ///   no backup forwarded it, a faulty primary could withhold its proposal from f correct
     ///   members.
     fn proposal_of(&self, to: ReplicaId, seq: Seq, slot: &Slot) -> Option<Proposal> {
-        if self.is_reproposed(seq) {
+        if self.facts().is_reproposed(seq) {
             return None;
         }
         let of_primary = |view: View, digest: Digest, signature: Signature| SignedStatement {

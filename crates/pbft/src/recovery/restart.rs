@@ -54,7 +54,7 @@ impl<S: Signer> Replica<S> {
         // of this epoch, including new members that have not caught up yet.
         self.read_index_floor =
             self.highest_certificate().max(self.config.members.after()).max(self.given_up());
-        self.next_proposal = self.highest_proposed().max(self.progress.stable_checkpoint()).next();
+        self.next_proposal = self.facts().highest_proposed().max(self.progress.stable_checkpoint()).next();
         self.catching_up = self.progress.stable_checkpoint() > self.progress.executed();
         self.drop_overtaken_slots();
         self.start_pair(now);

@@ -80,7 +80,7 @@ impl<S: Signer> Replica<S> {
         self.keep_certificate(certificate, out);
         // Empty the pool, because this replica cannot know which requests were executed in the
         // blocks that it skipped. Clients that got no outcome submit their requests again.
-        self.pool.clear();
+        self.flow.pool.clear();
         self.peers.forget_pruned();
         self.peers.fetch.shortcut.installed();
         out.report(Report::StateInstalled { seq });

@@ -2,6 +2,7 @@
 //! members vote on the slots that the NEW-VIEW re-proposes. As in the PBFT paper, the set of these
 //! proposals is called O (V7 – V9).
 
+use crate::facts::facts;
 use crate::normal::slot::PrePrepare;
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
@@ -91,7 +92,7 @@ impl<S: Signer> Replica<S> {
         let brief = NewView { view_changes: Vec::new(), ..new_view.clone() };
         self.enter_view(now, Arc::new(new_view), &reproposals, out);
         let message = Message::NewView(Arc::new(brief));
-        self.copies.note_broadcast(self.n(), &message, now.monotonic);
+        self.flow.copies().note_broadcast(self.config.members.count(), &message, now.monotonic);
         out.broadcast(message);
     }
 
@@ -187,8 +188,7 @@ impl<S: Signer> Replica<S> {
         self.note_adoption(reproposals);
         let has_suspected = self.suspicion().is_some();
         self.view.enter(new_view.clone());
-        self.service.begin_view();
-        self.term.begin();
+        self.monitor.begin_view();
         self.timers.cancel(Timer::NewView);
         // V7: write the re-proposed batches to the log first, and the NEW-VIEW after them. A crash
         // may cut off the last records, and the log must never contain a NEW-VIEW without its
@@ -204,15 +204,12 @@ impl<S: Signer> Replica<S> {
         }
         self.adopt_proposals(&new_view, reproposals);
         self.continue_after(reproposals.last());
-        let left = self.pool.begin_view(self.progress.committed());
-        self.copies.begin_view();
-        self.lane.uplink = Default::default();
-        self.arrivals.begin_view(self.primary());
+        let left = self.flow.begin_view(&facts!(self));
         self.assign_requests();
         // The gateway of these requests may have been the old primary, so the new one takes them over.
         let (me, leads) = (self.me(), self.is_primary());
         for request in left.iter().filter(|_| leads).flat_map(|batch| batch.hashed_transactions()) {
-            let _ = self.pool.insert_handed(request, me, now.monotonic);
+            let _ = self.flow.pool.insert_handed(request, me, now.monotonic);
         }
         out.report(Report::ViewActive { view: self.view.number(), primary: self.primary() });
         #[cfg(feature = "mutants")]
@@ -264,20 +261,9 @@ impl<S: Signer> Replica<S> {
         for (seq, slot) in open.take_while(|(seq, _)| self.closes.is_none_or(|last| **seq <= last)) {
             let digest = slot.committed.or(slot.pre_prepares.first().map(|proposed| proposed.digest));
             if let Some(batch) = digest.and_then(|digest| slot.batches.get(&digest)) {
-                self.pool.assign(*seq, batch);
+                self.flow.pool.assign(*seq, batch);
             }
         }
-    }
-
-    /// V8: whether the current view's NEW-VIEW re-proposed slot `seq`. Such a batch comes from an
-    /// earlier view, so the replica skips the usual check of the batch's timestamp against its own
-    /// clock.
-    pub(crate) fn is_reproposed(&self, seq: Seq) -> bool {
-        let Some(new_view) = self.view.new_view() else { return false };
-        let Statement::NewView { view, min, proposals, .. } = &new_view.statement.statement else {
-            return false;
-        };
-        *view == self.view.number() && seq > *min && seq <= min.plus(proposals.len() as u64)
     }
 
     /// V8, V9: sends PREPARE for the re-proposed slot `seq` once this replica has the batch. If the
@@ -294,7 +280,7 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let view = self.view.number();
-        let Some(slot) = self.slots.get(&seq).filter(|_| self.is_reproposed(seq)) else { return };
+        let Some(slot) = self.slots.get(&seq).filter(|_| self.facts().is_reproposed(seq)) else { return };
         let Some(digest) = slot
             .pre_prepares
             .first()
@@ -319,7 +305,7 @@ impl<S: Signer> Replica<S> {
         }
         self.record_batch(seq, digest, out);
         if let Some(batch) = batch.filter(|_| seq > self.progress.committed()) {
-            self.pool.assign(seq, &batch);
+            self.flow.pool.assign(seq, &batch);
         }
         self.send_vote(Statement::Prepare { view, seq, digest }, out);
     }

@@ -1,6 +1,6 @@
 //! The planned view changes: at the end of a term (V15), and past a member that is absent or declines (V16).
 
-use super::term::Activity;
+use crate::monitor::term::Activity;
 use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
 use crate::timers::Timer;
@@ -27,15 +27,15 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn watch_term(&mut self, now: Monotonic, out: &mut Outbox) {
         let was_overdue = self.term_is_overdue();
         let activity = Activity {
-            has_work: self.pool.len() > 0 || self.member_waits(),
+            has_work: self.flow.pool.len() > 0 || self.member_waits(),
             executed: self.progress.executed(),
             stable_checkpoint: self.progress.stable_checkpoint(),
         };
-        self.term.advance(now, activity, &self.config);
+        self.monitor.term.advance(now, activity, &self.config);
         if !self.has_term() {
-            self.term.begin();
+            self.monitor.term.begin();
         }
-        match self.term.deadline(self.is_primary(), &self.config).filter(|_| self.has_term()) {
+        match self.monitor.term.deadline(self.is_primary(), &self.config).filter(|_| self.has_term()) {
             Some(at) => self.timers.set(Timer::Term, at),
             None => self.timers.cancel(Timer::Term),
         }
@@ -49,12 +49,12 @@ impl<S: Signer> Replica<S> {
     }
 
     pub(crate) fn term_is_overdue(&self) -> bool {
-        self.has_term() && !self.is_primary() && self.term.is_overdue(&self.config)
+        self.has_term() && !self.is_primary() && self.monitor.term.is_overdue(&self.config)
     }
 
     /// V15: whether this replica has led for a term.
     pub(super) fn has_served(&self) -> bool {
-        self.has_term() && self.is_primary() && self.term.is_over(&self.config)
+        self.has_term() && self.is_primary() && self.monitor.term.is_over(&self.config)
     }
 
     /// V16: whether this replica is the primary and passes the view on. It leads all the same if no block has come
@@ -74,7 +74,7 @@ impl<S: Signer> Replica<S> {
             return Some(Monotonic::default());
         }
         let is_absent = |_: &Monotonic| !self.is_primary() && !mutant(Mutant::AwaitAbsentPrimary);
-        self.presence.skips_at(primary, timeout, self.lane.round_trip).filter(is_absent)
+        self.monitor.presence.skips_at(primary, timeout, self.flow.round_trip()).filter(is_absent)
     }
 
     /// V16: suspects the awaited view if its primary is absent. Call this once a quorum has asked for the view.

@@ -1,7 +1,8 @@
 //! Decides when a replica leaves its view (V1 – V6).
 
+use crate::facts::facts;
+use crate::flow::weight::crossing_time;
 use crate::normal::slot::bitmap;
-use crate::normal::weight::crossing_time;
 use crate::outbox::{Outbox, Report, ViewChangeReason};
 use crate::replica::Replica;
 use crate::timers::Timer;
@@ -38,8 +39,9 @@ impl<S: Signer> Replica<S> {
         if self.declines() || (is_awaited && self.skips_at().is_some()) {
             return Some(ViewChangeReason::Skipped);
         }
-        let is_served = self.view.is_active() && self.term.is_nearly_over(&self.config);
-        (is_served && !self.doubts_primary() && !self.service.suspects).then_some(ViewChangeReason::Term)
+        let is_served = self.view.is_active() && self.monitor.term.is_nearly_over(&self.config);
+        (is_served && !self.doubts_primary() && !self.monitor.suspects_service())
+            .then_some(ViewChangeReason::Term)
     }
 
     /// The view to which this replica must change now, if any, and why.
@@ -123,11 +125,12 @@ impl<S: Signer> Replica<S> {
             self.view.break_streak();
         }
         if self.view.suspicion() == Some(Suspicion::Slow) {
-            self.turnaround.double_limit();
+            self.monitor.double_limit();
         }
         self.judge_timeout();
         self.view.leave_for(to);
-        self.end_service(now.monotonic);
+        let facts = &facts!(self);
+        self.monitor.end_service(facts, now.monotonic);
         self.safety.leave_for(to);
         self.timers.cancel(Timer::NewView);
         let view_change = Arc::new(self.build_view_change(out));
@@ -137,7 +140,7 @@ impl<S: Signer> Replica<S> {
         self.view.keep_own_view_change(view_change.clone());
         out.report(Report::ViewChangeStarted { view: to, reason });
         let message = Message::ViewChange(view_change);
-        self.copies.note_broadcast(self.n(), &message, now.monotonic);
+        self.flow.copies().note_broadcast(self.config.members.count(), &message, now.monotonic);
         out.broadcast(message);
         self.try_new_view(now, out);
     }
@@ -210,7 +213,7 @@ impl<S: Signer> Replica<S> {
         }
         if !self.timers.is_set(Timer::NewView) {
             self.timers.set(Timer::NewView, now.monotonic.plus(self.view.timeout()));
-            self.presence.await_new_view(now.monotonic);
+            self.monitor.presence.await_new_view(now.monotonic);
         }
         self.skip_absent_primary(now.monotonic, out);
     }
@@ -249,7 +252,7 @@ impl<S: Signer> Replica<S> {
         if self.view.is_active() || !self.can_vote() {
             return;
         }
-        let due = self.presence.awaited().plus(self.time_to_fetch());
+        let due = self.monitor.presence.awaited().plus(self.time_to_fetch());
         if due > now.monotonic {
             return self.timers.set(Timer::NewView, due);
         }

@@ -8,13 +8,14 @@
 //!
 //! No timer runs for the waiting room. The primary owes a member only what has left it.
 
+mod fair_queue;
 mod late;
-mod turns;
 
-use crate::normal::credit::Credit;
-use crate::normal::weight::Weight;
+use crate::flow::weight::Weight;
+use crate::flow::window::Credit;
+use crate::measured::Measured;
 use crate::verdict::Ignored;
-use crate::view::turnaround::Readings;
+use fair_queue::FairQueue;
 use quorate_crypto::{HashedBatch, HashedTransaction};
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
@@ -23,7 +24,6 @@ use quorate_types::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use turns::Turns;
 
 /// Who takes turns in the waiting room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -50,9 +50,9 @@ struct Request {
     since: Monotonic,
     /// If this replica answers for the request: its source, and its ticket for the waiting room.
     own: Option<(Source, u64)>,
-    /// If the request is in the lane: the readings at its handover.
-    handed: Option<Readings>,
-    timed: Timed,
+    /// If the request is in the lane: the monitor's stopwatch at its handover.
+    handed: Option<Measured<Duration>>,
+    timed: Measured<Timed>,
     /// The request's places in `RequestPool::ready`. Several members may hand over one request, and each
     /// times it.
     queued: Vec<(Option<ReplicaId>, u64)>,
@@ -61,7 +61,7 @@ struct Request {
 /// What has become of an own request in this view.
 #[derive(Clone, Copy, Debug, Default)]
 struct Timed {
-    /// Its key in `Flow::timed`: when it left the waiting room, and a number for its order.
+    /// Its key in `Measures::timed`: when it left the waiting room, and a number for its order.
     key: Option<(Monotonic, u64)>,
     /// When it first was in a plea beside a late request.
     pleaded: Option<Monotonic>,
@@ -69,21 +69,19 @@ struct Timed {
     slot: Option<Seq>,
 }
 
-crate::measured::alike!(Timed);
-
 /// The part of the pool that depends on measured times.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Flow {
+pub(super) struct Measures {
     /// Limits the lane.
-    pub(crate) credit: Credit<Source>,
+    pub(super) credit: Credit<Source>,
     /// Limits the primary's proposals. A backup counts them too, to know when the primary may pause.
-    pub(crate) pace: Credit<()>,
+    pub(super) pace: Credit<()>,
     /// The own requests that the last input removed without an outcome.
-    pub(crate) dropped: Vec<HashedTransaction>,
+    pub(super) dropped: Vec<HashedTransaction>,
     /// Since when the oldest of them was timed, or pleaded with.
-    pub(crate) lost: Option<Monotonic>,
+    pub(super) lost: Option<Monotonic>,
     /// How long the last executed request was under way.
-    pub(crate) last_wait: Duration,
+    pub(super) last_wait: Duration,
     /// V14: the own requests that have left the waiting room, by a handover or a proposal, and are not done.
     timed: BTreeMap<(Monotonic, u64), TransactionId>,
     /// When each slot last got its batch. For a committed slot, that is when it was committed.
@@ -92,7 +90,7 @@ pub(crate) struct Flow {
     now: Monotonic,
 }
 
-impl Flow {
+impl Measures {
     fn start_timing(&mut self, request: &mut Request) {
         request.timed.key.get_or_insert_with(|| {
             let key = (self.now, self.timed.last_key_value().map_or(0, |((_, order), _)| order + 1));
@@ -116,8 +114,6 @@ impl Flow {
     }
 }
 
-crate::measured::alike!(Flow);
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct RequestPool {
     /// Each removal moves other values within the map, so the requests are boxed.
@@ -125,9 +121,9 @@ pub(crate) struct RequestPool {
     by_nonce: BTreeSet<(TransactionNonce, TransactionId)>,
     /// The requests that are in no slot.
     by_expiry: BTreeSet<(LedgerTime, TransactionId)>,
-    room: Turns<Source>,
+    room: FairQueue<Source>,
     /// What each member has handed over. `None` is this replica's lane, the only queue at a backup.
-    ready: Turns<Option<ReplicaId>>,
+    ready: FairQueue<Option<ReplicaId>>,
     /// The accepted or committed batches that are not executed, and the lowest slot of each of their requests.
     slots: BTreeMap<Seq, Arc<HashedBatch>>,
     proposed: BTreeMap<TransactionId, Seq>,
@@ -135,7 +131,7 @@ pub(crate) struct RequestPool {
     tickets: u64,
     /// The least weight of a request.
     place: Weight,
-    pub(crate) flow: Flow,
+    pub(super) measures: Measured<Measures>,
 }
 
 /// Whether a queue of `held` requests and bytes may take `weight`. It takes at most half of the `free` bytes, so a
@@ -150,9 +146,24 @@ impl RequestPool {
         Self { place: Weight::of_place(parameters), ..Self::default() }
     }
 
+    /// The own requests that the last input removed without an outcome.
+    pub(crate) fn dropped(&self) -> &[HashedTransaction] {
+        &self.measures.dropped
+    }
+
+    /// Since when the oldest request was timed that has left without an outcome since the last call.
+    pub(crate) fn take_lost(&mut self) -> Option<Monotonic> {
+        self.measures.lost.take()
+    }
+
+    /// The weight of the proposals that a quorum has not executed.
+    pub(crate) fn proposed_weight(&self) -> Weight {
+        self.measures.pace.under_way()
+    }
+
     pub(crate) fn begin_input(&mut self, now: Monotonic) {
-        self.flow.dropped.clear();
-        self.flow.now = now;
+        self.measures.dropped.clear();
+        self.measures.now = now;
     }
 
     pub(crate) fn weigh(&self, transaction: &HashedTransaction) -> Weight {
@@ -197,7 +208,7 @@ impl RequestPool {
         if waits {
             self.seat(&id);
         } else if let Some(request) = self.requests.get_mut(&id) {
-            self.flow.start_timing(request);
+            self.measures.start_timing(request);
         }
         Ok(())
     }
@@ -246,7 +257,7 @@ impl RequestPool {
     fn keep(&mut self, transaction: HashedTransaction, weight: Weight, since: Monotonic) -> &mut Request {
         let id = transaction.id();
         self.by_nonce.insert((transaction.signed().transaction.nonce(), id));
-        let (credit, timed, queued) = (weight, Timed::default(), Vec::new());
+        let (credit, timed, queued) = (weight, Measured::default(), Vec::new());
         let new = || {
             Box::new(Request { transaction, weight, credit, since, own: None, handed: None, timed, queued })
         };
@@ -263,16 +274,16 @@ impl RequestPool {
     }
 
     /// C6: moves the next request from the waiting room into the lane, if the credit is open. A source may
-    /// have no more under way than `share` says, and `scale` turns its estimates into credit. `readings` gets the
+    /// have no more under way than `share` says, and `scale` turns its estimates into credit. `reading` gets the
     /// bytes of the lane with this request.
     pub(crate) fn hand_over(
         &mut self,
         now: Monotonic,
         share: impl Fn(&Source) -> Weight,
         scale: impl FnOnce(&Source, Weight) -> Weight,
-        readings: impl FnOnce(usize) -> Readings,
+        reading: impl FnOnce(usize) -> Duration,
     ) -> Option<&HashedTransaction> {
-        let credit = &mut self.flow.credit;
+        let credit = &mut self.measures.credit;
         let is_open = credit.under_way().is_below(credit.limit());
         let unlimited = mutant(Mutant::HandOverEverything);
         if !is_open && !unlimited {
@@ -283,11 +294,11 @@ impl RequestPool {
         self.tickets += 1;
         self.ready.insert(None, self.tickets, id, request.weight);
         request.queued.push((None, self.tickets));
-        (request.since, request.handed) = (now, Some(readings(self.ready.held_by(None).1)));
+        (request.since, request.handed) = (now, Some(Measured(reading(self.ready.held_by(None).1))));
         let (source, _) = request.own?;
         request.credit = scale(&source, request.weight);
         credit.take(source, request.credit);
-        self.flow.start_timing(request);
+        self.measures.start_timing(request);
         Some(&request.transaction)
     }
 
@@ -299,25 +310,25 @@ impl RequestPool {
             self.ready.remove(owner, ticket);
         }
         if request.own.and(slot).is_some() {
-            self.flow.start_timing(request);
+            self.measures.start_timing(request);
         }
         match (request.own, request.handed.take(), slot) {
             (None, ..) => _ = self.forget(id, Seq::ZERO),
             (Some((source, ticket)), None, _) => self.room.remove(source, ticket),
             (Some((source, _)), Some(_), Some(seq)) => {
-                self.flow.recall(request, Seq::ZERO);
-                self.flow.credit.place(seq, source, request.credit);
+                self.measures.recall(request, Seq::ZERO);
+                self.measures.credit.place(seq, source, request.credit);
                 request.timed.slot = Some(seq);
             }
-            (Some((source, _)), Some(_), None) => self.flow.credit.cancel(source, request.credit),
+            (Some((source, _)), Some(_), None) => self.measures.credit.cancel(source, request.credit),
         }
     }
 
     /// The request's credit stays under way if it is in a slot up to `kept`.
     fn forget(&mut self, id: &TransactionId, kept: Seq) -> Option<HashedTransaction> {
         let mut request = self.requests.remove(id)?;
-        self.flow.recall(&mut request, kept);
-        self.flow.stop_timing(&mut request);
+        self.measures.recall(&mut request, kept);
+        self.measures.stop_timing(&mut request);
         self.by_nonce.remove(&(request.transaction.signed().transaction.nonce(), *id));
         Some(request.transaction)
     }
@@ -325,12 +336,13 @@ impl RequestPool {
     /// Removes a request that has no outcome.
     fn drop_request(&mut self, id: &TransactionId, kept: Seq) {
         if let Some(request) = self.requests.get_mut(id) {
-            let timed = self.flow.stop_timing(request);
-            self.flow.lost = [self.flow.lost, timed, request.timed.pleaded].into_iter().flatten().min();
+            let timed = self.measures.stop_timing(request);
+            self.measures.lost =
+                [self.measures.lost, timed, request.timed.pleaded].into_iter().flatten().min();
         }
         self.dequeue(id, None);
         let own = self.forget(id, kept);
-        self.flow.dropped.extend(own);
+        self.measures.dropped.extend(own);
     }
 
     /// Notes that slot `seq` holds `batch`. Returns whether the slot held another batch with own requests,
@@ -338,13 +350,14 @@ impl RequestPool {
     pub(crate) fn assign(&mut self, seq: Seq, batch: &Arc<HashedBatch>) -> bool {
         let is_known = self.slots.get(&seq).is_some_and(|known| known.digest() == batch.digest());
         let displaced = !is_known && self.unassign(seq);
-        self.flow.assigned.insert(seq, self.flow.now);
+        let now = self.measures.now;
+        self.measures.assigned.insert(seq, now);
         if is_known {
             return false;
         }
         let weight = Weight::of_batch(batch.batch());
-        self.flow.pace.take((), weight);
-        self.flow.pace.place(seq, (), weight);
+        self.measures.pace.take((), weight);
+        self.measures.pace.place(seq, (), weight);
         self.proposed_bytes += batch.batch().size();
         for id in batch.ids() {
             self.proposed.entry(*id).and_modify(|lowest| *lowest = seq.min(*lowest)).or_insert(seq);
@@ -357,7 +370,7 @@ impl RequestPool {
     /// Forgets the batch of slot `seq`, and returns the requests that no lower slot has.
     fn vacate(&mut self, seq: Seq) -> Vec<TransactionId> {
         let Some(batch) = self.slots.remove(&seq) else { return Vec::new() };
-        self.flow.assigned.remove(&seq);
+        self.measures.assigned.remove(&seq);
         self.proposed_bytes -= batch.batch().size();
         let is_its =
             |id: &TransactionId| self.proposed.get(id) == Some(&seq) && self.proposed.remove(id).is_some();
@@ -386,12 +399,12 @@ impl RequestPool {
             self.seat(&id);
         }
         self.unassign_above(committed);
-        for id in std::mem::take(&mut self.flow.timed).into_values() {
-            self.requests.entry(id).and_modify(|request| request.timed = Timed::default());
+        for id in std::mem::take(&mut self.measures.timed).into_values() {
+            self.requests.entry(id).and_modify(|request| request.timed = Measured::default());
         }
         self.requests.values_mut().for_each(|request| request.timed.pleaded = None);
-        self.flow.credit.restart(committed);
-        self.flow.pace.restart(committed);
+        self.measures.credit.restart(committed);
+        self.measures.pace.restart(committed);
         left
     }
 
@@ -426,7 +439,7 @@ impl RequestPool {
         for nonce in consumed {
             for id in Vec::from_iter(self.with_nonce(*nonce).map(|request| request.transaction.id())) {
                 if let Some(request) = self.requests.get(&id).filter(|one| one.timed.slot.is_some()) {
-                    self.flow.last_wait = self.flow.now.since(request.since);
+                    self.measures.last_wait = self.measures.now.since(request.since);
                 }
                 self.dequeue(&id, None);
                 self.forget(&id, seq);
@@ -464,7 +477,7 @@ impl RequestPool {
 
     /// The batch of slot `seq`, and when it was last assigned.
     pub(crate) fn batch_of(&self, seq: Seq) -> Option<(&Arc<HashedBatch>, Monotonic)> {
-        self.slots.get(&seq).zip(self.flow.assigned.get(&seq).copied())
+        self.slots.get(&seq).zip(self.measures.assigned.get(&seq).copied())
     }
 
     pub(crate) fn has_own(&self, nonce: TransactionNonce) -> bool {
@@ -481,9 +494,9 @@ impl RequestPool {
     }
 
     /// The requests that this replica has handed over and the primary has not proposed, oldest first.
-    pub(crate) fn lane(&self) -> impl Iterator<Item = (&HashedTransaction, Readings)> {
+    pub(crate) fn lane(&self) -> impl Iterator<Item = (&HashedTransaction, Duration)> {
         let requests = self.ready.of(None).map(|id| &self.requests[id]);
-        requests.filter_map(|request| Some((&request.transaction, request.handed?)))
+        requests.filter_map(|request| Some((&request.transaction, request.handed?.0)))
     }
 
     /// The first of `requests`, until their weight reaches `most`.

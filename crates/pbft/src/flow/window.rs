@@ -1,7 +1,7 @@
 //! Limits the weight under way to what the ledger has finished lately (C6). So the limit follows the
 //! slowest of links and execution, without measuring either.
 
-use crate::normal::weight::Weight;
+use crate::flow::weight::Weight;
 use quorate_types::{Monotonic, Seq};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

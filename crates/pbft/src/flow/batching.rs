@@ -1,17 +1,10 @@
-//! How a primary collects requests into batches and proposes them (N1, K6).
+//! When a primary proposes, and how many requests (N1).
 
-use crate::normal::slot::PrePrepare;
-use crate::normal::weight::Weight;
-use crate::outbox::Outbox;
-use crate::recovery::copies::LARGE_BYTES;
-use crate::recovery::signal::Signal;
-use crate::replica::Replica;
-use crate::timers::Timer;
-use quorate_crypto::{HashedBatch, HashedTransaction, Signer};
-use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::probes::hit;
-use quorate_types::{LedgerTime, Message, Monotonic, Now, Proposal, Seq, Statement};
-use std::sync::Arc;
+use super::Flow;
+use super::weight::Weight;
+use crate::facts::Facts;
+use quorate_crypto::HashedTransaction;
+use quorate_types::{Monotonic, Now, Seq};
 use std::time::Duration;
 
 /// Defines light load: the primary's last batch and the next batch that it expects each have at
@@ -32,7 +25,7 @@ const LONG_LINK: Duration = Duration::from_millis(20);
 /// The data from which a primary decides how long to wait for more requests before it proposes
 /// (N1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct BatchTimer {
+pub(super) struct BatchTimer {
     /// Whether the primary has collected requests for long enough.
     over: bool,
     /// When the primary started collecting requests, and how many were waiting at the last check.
@@ -90,82 +83,61 @@ impl BatchTimer {
     }
 }
 
-impl<S: Signer> Replica<S> {
-    /// N1: proposes batches while enough requests are waiting. The ledger parameter `depth` limits
-    /// the number of uncommitted proposals.
+impl Flow {
+    /// Measures how long proposals take to commit.
+    pub(crate) fn note_commits(&mut self, facts: &Facts<'_>, now: Monotonic) {
+        self.batch_timer.note_committed(facts.progress.committed(), self.links.round_trip, now);
+    }
+
+    /// N1: the requests to propose now, if enough wait.
     ///
     /// A large block needs no more votes or syncs than a small one, so large blocks are cheaper per
     /// request. A busy primary therefore waits to collect requests, whereas an idle primary
     /// proposes even a single request at once.
-    pub(crate) fn propose(&mut self, now: Now, out: &mut Outbox) {
-        self.batch_timer.note_committed(self.progress.committed(), self.lane.round_trip, now.monotonic);
-        // Skip the slots that are already committed. Such slots exist if the other members have
-        // moved to a later view without this replica noticing, and it has received certified blocks
-        // from that view.
-        self.next_proposal = self.next_proposal.max(self.progress.committed().next());
-        if self.is_primary()
-            && self.view.is_active()
-            && self.next_proposal > self.window_end()
-            && self.pool.has_ready()
-        {
-            hit("the window is full");
+    pub(crate) fn next_batch(&mut self, facts: &Facts<'_>, now: Monotonic) -> Option<Vec<HashedTransaction>> {
+        if !self.has_more_to_propose() || !self.has_enough_for_a_block(facts) {
+            return None;
         }
-        self.fill_closing_epoch(now, out);
-        // M9: clients wait for block 1, so it does not wait for a tick.
-        if self.is_before_block_1() {
-            self.on_tick(now, out);
-        }
-        while self.may_propose() && self.has_more_to_propose() && self.has_enough_for_a_block() {
-            let seq = self.next_proposal;
-            let transactions = self.cut_batch();
-            if transactions.is_empty() {
-                return;
-            }
-            self.batch_timer.proposed(seq, transactions.len(), now.monotonic);
+        let transactions = self.cut_batch(facts);
+        if !transactions.is_empty() {
+            self.batch_timer.proposed(facts.next_proposal, transactions.len(), now);
             let bytes: usize = transactions.iter().map(|hashed| hashed.signed().size()).sum();
             self.batch_timer.was_large = bytes >= LARGE_BATCH_BYTES;
             self.batch_timer.was_full = self.pool.count_ready() > 0;
-            self.propose_batch(now, transactions, out);
-            self.timers.cancel(Timer::Gather);
         }
-        if self.may_propose() && self.has_more_to_propose() && !self.timers.is_set(Timer::Gather) {
-            self.batch_timer.since = Some((now.monotonic, self.pool.count_ready()));
+        Some(transactions)
+    }
+
+    /// Begins to collect requests, if some wait. Returns when to call [`Self::on_gather_timer`].
+    pub(crate) fn begin_gathering(&mut self, facts: &Facts<'_>, now: Monotonic) -> Option<Monotonic> {
+        self.has_more_to_propose().then(|| {
+            self.batch_timer.since = Some((now, self.pool.count_ready()));
             self.batch_timer.executed = false;
-            self.timers.set(Timer::Gather, now.monotonic.plus(self.gather_quiet()));
-        }
+            now.plus(self.gather_quiet(facts))
+        })
     }
 
-    /// P7: a pair's primary proposes all remaining slots of a closing epoch at once, with the
-    /// requests that wait. A promotion cannot be undone, so the standby should have little time to
-    /// fail before it takes over.
-    fn fill_closing_epoch(&mut self, now: Now, out: &mut Outbox) {
-        while self.role.is_pair() && self.closes.is_some() && self.may_propose() {
-            let transactions = self.cut_batch();
-            self.propose_batch(now, transactions, out);
-        }
-    }
-
-    fn cut_batch(&mut self) -> Vec<HashedTransaction> {
-        let parameters = &self.config.parameters;
+    pub(crate) fn cut_batch(&mut self, facts: &Facts<'_>) -> Vec<HashedTransaction> {
+        let parameters = &facts.config.parameters;
         let most = (parameters.block_max_transactions as usize, parameters.block_max_bytes as usize);
-        self.pool.cut_batch(self.next_proposal, self.full_batch(), most)
+        self.pool.cut_batch(facts.next_proposal, self.full_batch(facts), most)
     }
 
     /// N1: two fifths of the pace, so that one batch crosses the links while the members vote on another. Two halves
     /// would together raise the pace until each took all of T. On long links it is a twelfth, so that the members work
     /// on some batches while others travel.
-    fn full_batch(&self) -> Weight {
-        let percent = if self.lane.round_trip < LONG_LINK { 40 } else { 8 };
-        let pace = &self.pool.flow.pace;
+    fn full_batch(&self, facts: &Facts<'_>) -> Weight {
+        let percent = if self.links.round_trip < LONG_LINK { 40 } else { 8 };
+        let pace = &self.pool.measures.pace;
         let part = pace.limit().percent(percent);
         let mut full = part.above((pace.under_way() + part).above(pace.limit())).bounded();
-        full.bytes = full.bytes.min(self.config.parameters.block_max_bytes as usize);
+        full.bytes = full.bytes.min(facts.config.parameters.block_max_bytes as usize);
         full
     }
 
     /// N1: whether requests wait, and the links and the execution keep up with the earlier proposals.
     fn has_more_to_propose(&self) -> bool {
-        let pace = &self.pool.flow.pace;
+        let pace = &self.pool.measures.pace;
         self.pool.has_ready() && pace.under_way().is_below(pace.limit())
     }
 
@@ -174,26 +146,26 @@ impl<S: Signer> Replica<S> {
     /// most `gather_requests`; it can be lower if the primary expects fewer requests to arrive.
     /// With two, the threshold is four times `gather_requests`, and it quadruples again with each
     /// further one.
-    fn has_enough_for_a_block(&self) -> bool {
-        let enough = self.config.tuning.gather_requests;
-        let under_way = self.uncommitted_proposals();
+    fn has_enough_for_a_block(&self, facts: &Facts<'_>) -> bool {
+        let enough = facts.config.tuning.gather_requests;
+        let under_way = facts.uncommitted_proposals();
         let wanted = match under_way {
-            0 | 1 if self.expects_many() => enough.min(self.batch_timer.expected()),
+            0 | 1 if self.expects_many(facts) => enough.min(self.batch_timer.expected()),
             0 if self.batch_timer.last <= enough / FEW_DIVISOR => return true,
             _ => {
                 let further = u32::try_from(under_way.saturating_sub(1)).unwrap_or(u32::MAX);
                 enough.saturating_mul(4_usize.saturating_pow(further))
             }
         };
-        let most = self.config.parameters.block_max_transactions as usize;
+        let most = facts.config.parameters.block_max_transactions as usize;
         self.batch_timer.over
-            || !self.pool.ready_weight().is_below(self.full_batch())
+            || !self.pool.ready_weight().is_below(self.full_batch(facts))
             || self.pool.count_ready() >= wanted.min(most)
     }
 
-    fn expects_many(&self) -> bool {
+    fn expects_many(&self, facts: &Facts<'_>) -> bool {
         let few =
-            if self.batch_timer.was_large { 1 } else { self.config.tuning.gather_requests / FEW_DIVISOR };
+            if self.batch_timer.was_large { 1 } else { facts.config.tuning.gather_requests / FEW_DIVISOR };
         self.batch_timer.expected() > few
     }
 
@@ -203,23 +175,23 @@ impl<S: Signer> Replica<S> {
     ///
     /// A busy primary also waits until earlier blocks have been executed, because their clients are
     /// then likely to send new requests. Time during which [`Self::holds_back`] is true does not
-    /// count towards the limit.
-    pub(crate) fn on_gather_timer(&mut self, now: Now) {
+    /// count towards the limit. Returns when to decide again.
+    pub(crate) fn on_gather_timer(&mut self, facts: &Facts<'_>, now: Now) -> Option<Monotonic> {
         let longest = self.batch_timer.commit_time * 2;
-        let longest = longest.clamp(self.config.tuning.gather_least, self.config.tuning.gather_most);
+        let longest = longest.clamp(facts.config.tuning.gather_least, facts.config.tuning.gather_most);
         let waiting = self.pool.count_ready();
         let is_answering = std::mem::take(&mut self.batch_timer.executed)
-            || self.progress.executed().next() < self.next_proposal;
-        let may_await_clients = self.may_await_clients(now);
+            || facts.progress.executed().next() < facts.next_proposal;
+        let may_await_clients = self.may_await_clients(facts, now);
         let since = match self.batch_timer.since {
-            _ if may_await_clients && self.holds_back(now, is_answering) => Some(now.monotonic),
+            _ if may_await_clients && self.holds_back(facts, now, is_answering) => Some(now.monotonic),
             Some((since, before)) if waiting > before || (may_await_clients && is_answering) => Some(since),
             _ => None,
         };
         match since.filter(|since| now.monotonic.since(*since) < longest) {
             Some(since) => {
                 self.batch_timer.since = Some((since, waiting));
-                self.timers.set(Timer::Gather, now.monotonic.plus(self.gather_quiet()));
+                Some(now.monotonic.plus(self.gather_quiet(facts)))
             }
             None => {
                 self.batch_timer.over = true;
@@ -229,6 +201,7 @@ impl<S: Signer> Replica<S> {
                 if !is_answering && is_quiet && !is_steady {
                     self.batch_timer.pool_sizes = self.batch_timer.pool_sizes.map(|size| size.min(waiting));
                 }
+                None
             }
         }
     }
@@ -236,94 +209,26 @@ impl<S: Signer> Replica<S> {
     /// Whether the primary may delay its next proposal so that more clients can send their
     /// requests. A delay is not allowed once a request has been in the pool for a long time,
     /// because the backups would then suspect the primary of ignoring that request (V12).
-    fn may_await_clients(&self, now: Now) -> bool {
-        let is_recent = |since| now.monotonic.since(since) < self.config.tuning.gather_most * 2;
-        self.expects_many() && !self.batch_timer.was_full && self.pool.oldest_ready().is_some_and(is_recent)
+    fn may_await_clients(&self, facts: &Facts<'_>, now: Now) -> bool {
+        let is_recent = |since| now.monotonic.since(since) < facts.config.tuning.gather_most * 2;
+        self.expects_many(facts)
+            && !self.batch_timer.was_full
+            && self.pool.oldest_ready().is_some_and(is_recent)
     }
 
     /// Whether to save the waiting requests for the next large block, instead of spending a small
     /// block on them. This applies if far fewer requests are waiting than expected while earlier blocks
     /// are still in progress.
-    fn holds_back(&self, now: Now, is_answering: bool) -> bool {
+    fn holds_back(&self, facts: &Facts<'_>, now: Now, is_answering: bool) -> bool {
         let waiting = self.pool.count_ready();
         let are_stragglers = is_answering && waiting * STRAGGLER_DIVISOR < self.batch_timer.expected();
-        are_stragglers && now.monotonic.since(self.batch_timer.last_at) < self.config.tuning.gather_most
+        are_stragglers && now.monotonic.since(self.batch_timer.last_at) < facts.config.tuning.gather_most
     }
 
     /// If no request arrives for this long, the primary stops collecting and proposes.
-    fn gather_quiet(&self) -> Duration {
-        let tuning = &self.config.tuning;
+    fn gather_quiet(&self, facts: &Facts<'_>) -> Duration {
+        let tuning = &facts.config.tuning;
         (self.batch_timer.commit_time / 4).clamp(tuning.gather_quiet, tuning.gather_most)
-    }
-
-    fn may_propose(&self) -> bool {
-        self.is_primary()
-            && self.view.is_active()
-            && self.can_vote()
-            && (!self.catching_up || self.only_execution_lags())
-            && self.next_proposal <= self.window_end()
-            && self.uncommitted_proposals() < self.config.parameters.depth
-            && (mutant(Mutant::KeepPrimaryAfterRestart)
-                || !self.safety.abstains(self.view.number(), self.next_proposal))
-    }
-
-    /// The number of proposals that are not committed yet.
-    fn uncommitted_proposals(&self) -> u64 {
-        let first = self.progress.committed().next();
-        let uncommitted = self
-            .slots
-            .range(first..self.next_proposal.max(first))
-            .filter(|(_, slot)| slot.committed.is_none());
-        uncommitted.count() as u64
-    }
-
-    /// N1: proposes a batch. The PRE-PREPARE is the primary's vote, so the primary sends no
-    /// PREPARE.
-    fn propose_batch(&mut self, now: Now, transactions: Vec<HashedTransaction>, out: &mut Outbox) {
-        let batch = HashedBatch::of(LedgerTime(now.wall.0), transactions);
-        let (seq, view, digest) = (self.next_proposal, self.view.number(), batch.digest());
-        let batch = Arc::new(batch);
-        self.next_proposal = seq.next();
-        let pre_prepare = self.safety.sign(Statement::PrePrepare { view, seq, digest }, out);
-        let signature = pre_prepare.signature;
-        let Some(slot) = self.slot_mut(seq) else { return };
-        slot.pre_prepares = vec![PrePrepare { view, digest, signature }];
-        slot.batches.insert(digest, batch.clone());
-        self.record_proposal(seq, digest, &batch, out);
-        self.pool.assign(seq, &batch);
-        if let bytes @ LARGE_BYTES.. = batch.batch().size() {
-            out.broadcast(Signal::Coming { view: Signal::lowest_byte(view), seq, bytes }.message());
-        }
-        let proposal = Message::Proposal(Proposal { pre_prepare, batch: batch.batch().clone() });
-        self.copies.note_broadcast(self.n(), &proposal, now.monotonic);
-        out.broadcast_early(proposal);
-        self.advance(seq, out);
-    }
-
-    /// K6: some changes to the state, such as the expiry of a key, are due at a set time but can
-    /// only happen in a block. When such a change is due, an idle primary proposes an empty batch.
-    pub(crate) fn on_tick(&mut self, now: Now, out: &mut Outbox) {
-        let due = self.obligation.is_some_and(|time| self.is_due(time, now));
-        let idle = self.next_proposal == self.progress.executed().next();
-        if due && idle && self.may_propose() && !self.pool.has_ready() {
-            self.propose_batch(now, Vec::new(), out);
-        }
-    }
-
-    /// Whether this replica's clock or the last block's timestamp has reached `time`. The timestamp
-    /// can be ahead of the clock (N11).
-    pub(crate) fn is_due(&self, time: LedgerTime, now: Now) -> bool {
-        time <= self.progress.ledger_time().max(LedgerTime(now.wall.0))
-    }
-
-    /// V7: sets where new proposals begin after a NEW-VIEW. `last` is the last slot that the
-    /// NEW-VIEW re-proposes.
-    pub(crate) fn continue_after(&mut self, last: Seq) {
-        self.batch_timer = BatchTimer::default();
-        self.next_proposal = last.max(self.progress.stable_checkpoint()).next();
-        if mutant(Mutant::SkipFirstSlot) {
-            self.next_proposal = self.next_proposal.next();
-        }
     }
 }
 

@@ -3,8 +3,8 @@
 //! A request may leave the lane long before it has crossed that link: it expires, or the primary orders another
 //! gateway's copy. So only a fence (R3) frees these bytes.
 
-use crate::normal::credit::Credit;
-use crate::normal::weight::{Weight, crossing_time};
+use crate::flow::weight::{Weight, crossing_time};
+use crate::flow::window::Credit;
 use quorate_types::{Monotonic, Seq};
 use std::time::Duration;
 

@@ -9,12 +9,11 @@
 //! correct members see slower commits and raise their limit. Prime (Amir et al., DSN'08) and
 //! Aardvark (Clement et al., NSDI'09) set similar time limits for the primary.
 
+use super::Monitor;
+use crate::facts::Facts;
+use crate::flow::Flow;
+use crate::flow::weight::{Weight, crossing_time};
 use crate::normal::slot::Slot;
-use crate::normal::weight::{Weight, crossing_time};
-use crate::outbox::Outbox;
-use crate::replica::Replica;
-use crate::timers::Timer;
-use quorate_crypto::Signer;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Monotonic, Now, Seq, Suspicion, TransactionId, View};
@@ -56,21 +55,6 @@ impl Stopwatch {
     }
 }
 
-/// What the stopwatch of a primary without an excuse showed when a wait began.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Readings {
-    idle: Duration,
-}
-
-crate::measured::alike!(Readings);
-
-impl Readings {
-    /// The readings for a request that may take `crossing` to reach the primary.
-    pub(crate) fn after(self, crossing: Duration) -> Self {
-        Self { idle: self.idle + crossing }
-    }
-}
-
 /// The first request of the lane, which a busy primary must order at this member's next turn.
 #[derive(Clone, Copy, Debug)]
 struct Turn {
@@ -83,7 +67,7 @@ struct Turn {
 
 /// The measured commit latencies, and how long the primary has let work wait.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Turnaround {
+pub(super) struct Turnaround {
     /// The accepted proposal whose commit latency is being measured.
     timed: Option<(View, Seq, Monotonic)>,
     samples: u32,
@@ -103,11 +87,8 @@ pub(crate) struct Turnaround {
     /// The block that this replica executes, and since when.
     executing: Option<(Seq, Monotonic)>,
     turn: Option<Turn>,
-    /// The reason to suspect the primary, while work waits beyond its limit.
-    pub(crate) overdue: Option<Suspicion>,
+    overdue: Option<Suspicion>,
 }
-
-crate::measured::alike!(Turnaround);
 
 impl Turnaround {
     fn sample(&mut self, took: Duration) {
@@ -125,113 +106,109 @@ impl Turnaround {
             .then_some(measured)
     }
 
+    /// Gives the primary its short limit anew, after `crossing`.
+    fn forgive(&mut self, now: Monotonic, crossing: Duration) {
+        self.idle_from = self.idle_from.max(self.idle.read(now) + crossing);
+    }
+}
+
+impl Monitor {
     /// Doubles the primary's time limit. Called when this replica leaves a view while suspecting
     /// the primary of being slow.
     pub(crate) fn double_limit(&mut self) {
-        self.doublings = (self.doublings + 1).min(MAX_DOUBLINGS);
+        self.turnaround.doublings = (self.turnaround.doublings + 1).min(MAX_DOUBLINGS);
     }
 
     /// Halves the primary's time limit. Called when the primary has served many requests without
     /// being suspected (V6).
     pub(crate) fn halve_limit(&mut self) {
-        self.doublings = self.doublings.saturating_sub(1);
-    }
-
-    pub(crate) fn readings(&self, now: Monotonic) -> Readings {
-        Readings { idle: self.idle.read(now) }
+        self.turnaround.doublings = self.turnaround.doublings.saturating_sub(1);
     }
 
     /// Notes that the lane is sent again on a new connection.
     pub(crate) fn resent(&mut self, now: Monotonic, crossing: Duration) {
-        self.turn = None;
-        self.forgive(now, crossing);
-    }
-
-    /// Gives the primary its short limit anew, after `crossing`.
-    fn forgive(&mut self, now: Monotonic, crossing: Duration) {
-        self.idle_from = self.idle_from.max(self.idle.read(now) + crossing);
+        self.turnaround.turn = None;
+        self.turnaround.forgive(now, crossing);
     }
 
     /// Only for mutants.
     pub(crate) fn restart_watches(&mut self) {
-        (self.idle, self.owed) = Default::default();
+        (self.turnaround.idle, self.turnaround.owed) = Default::default();
     }
-}
 
-impl<S: Signer> Replica<S> {
     /// V12: starts to measure the time from an accepted proposal to its commit, for one proposal at
     /// a time. A proposal is not timed if a quorum of COMMITs arrived before it. That proposal
     /// would seem to commit instantly, which would make the measured latency too low.
-    pub(crate) fn time_commit(&mut self, seq: Seq, now: Now) {
-        let (epoch, strong) = (self.epoch(), self.quorums().strong());
+    pub(crate) fn time_commit(&mut self, facts: &Facts<'_>, seq: Seq, now: Now) {
+        let (epoch, strong) = (facts.config.members.epoch(), facts.config.members.quorums().strong());
         let has_quorum = |slot: &Slot| {
             slot.committed.is_some() || slot.build_commit_certificate(epoch, seq, strong).is_some()
         };
-        if self.turnaround.timed.is_none() && !self.slots.get(&seq).is_some_and(has_quorum) {
-            self.turnaround.timed = Some((self.view.number(), seq, now.monotonic));
+        if self.turnaround.timed.is_none() && !facts.slots.get(&seq).is_some_and(has_quorum) {
+            self.turnaround.timed = Some((facts.view.number(), seq, now.monotonic));
         }
     }
 
     /// Adds a latency sample if the proposal being timed has committed.
-    fn note_timed_commit(&mut self, now: Now) {
+    fn note_timed_commit(&mut self, facts: &Facts<'_>, now: Now) {
         let Some((view, seq, at)) = self.turnaround.timed else { return };
-        let slot = self.slots.get(&seq);
-        if seq <= self.progress.committed() || slot.is_some_and(|slot| slot.committed.is_some()) {
+        let slot = facts.slots.get(&seq);
+        if seq <= facts.progress.committed() || slot.is_some_and(|slot| slot.committed.is_some()) {
             self.turnaround.timed = None;
             // Take no sample if this replica learned of the commit by fetching the block, or if the
             // view has changed. In both cases the elapsed time would not show how long voting
             // takes.
             let by_votes = slot.is_some_and(|slot| slot.commit_certificate.is_some());
-            if view == self.view.number() && self.view.is_active() && by_votes {
+            if view == facts.view.number() && facts.view.is_active() && by_votes {
                 self.turnaround.sample(now.monotonic.since(at));
             }
-        } else if view != self.view.number() {
+        } else if view != facts.view.number() {
             self.turnaround.timed = None;
         }
     }
 
-    /// V12: suspects the primary while work is overdue, and sets the timer for when it will be.
-    pub(crate) fn update_order_timer(&mut self, now: Now, out: &mut Outbox) {
-        self.note_timed_commit(now);
-        self.set_watches(now.monotonic);
-        self.watch_turn(now.monotonic);
-        let due = self.first_due();
+    /// V12: finds out whether work is overdue. Otherwise returns when it will be. Runs after every input.
+    pub(crate) fn judge_turnaround(&mut self, facts: &Facts<'_>, flow: &Flow, now: Now) -> Option<Monotonic> {
+        self.note_timed_commit(facts, now);
+        self.set_watches(facts, flow, now.monotonic);
+        self.watch_turn(facts, flow, now.monotonic);
+        let due = self.first_due(facts, flow);
         let overdue = due.filter(|(at, _)| *at <= now.monotonic).map(|(_, suspicion)| suspicion);
-        let before = std::mem::replace(&mut self.turnaround.overdue, overdue);
-        self.timers.cancel(Timer::Order);
-        if let Some(suspicion) = overdue {
-            if before.is_none() && suspicion == Suspicion::Slow {
-                hit("a primary orders too slowly");
-            }
-            return self.suspect(suspicion, out);
-        }
-        if self.view.suspicion() == Some(Suspicion::Slow)
-            || (before.is_some() && self.view.suspicion() == before)
+        if std::mem::replace(&mut self.turnaround.overdue, overdue).is_none()
+            && overdue == Some(Suspicion::Slow)
         {
-            self.withdraw_suspicion(out);
+            hit("a primary orders too slowly");
         }
-        if let Some((at, _)) = due {
-            self.timers.set(Timer::Order, at);
-        }
+        due.map(|(at, _)| at).filter(|_| overdue.is_none())
     }
 
-    fn set_watches(&mut self, now: Monotonic) {
+    /// The reason to suspect the primary, while work waits beyond its limit.
+    pub(crate) fn overdue(&self) -> Option<Suspicion> {
+        self.turnaround.overdue
+    }
+
+    /// For how long the primary has had no excuse. A request waits from the reading at its handover.
+    pub(crate) fn reading(&self, now: Monotonic) -> Duration {
+        self.turnaround.idle.read(now)
+    }
+
+    fn set_watches(&mut self, facts: &Facts<'_>, flow: &Flow, now: Monotonic) {
         const FOR_EVER: Monotonic = Monotonic(u64::MAX);
-        let (executed, committed) = (self.progress.executed(), self.progress.committed());
+        let (executed, committed) = (facts.progress.executed(), facts.progress.committed());
         let is_proposed = |slot: &Slot| slot.committed.is_some() || !slot.pre_prepares.is_empty();
         let (mut open, mut lowest) = (0, None);
-        for (seq, slot) in self.slots.range(committed.next()..).filter(|(_, slot)| is_proposed(slot)) {
+        for (seq, slot) in facts.slots.range(committed.next()..).filter(|(_, slot)| is_proposed(slot)) {
             open += u64::from(slot.committed.is_none());
             lowest = lowest.or(Some(*seq));
         }
-        let is_timed = self.may_time_primary();
-        let arrival = self.arrival_due().unwrap_or(now);
+        let is_timed = self.may_time_primary(facts);
+        let arrival = flow.arrival_due(facts).unwrap_or(now);
         // The request may be in a proposal that was lost. V10 times that slot.
-        let skips = lowest > Some(committed.next()) && self.announced() <= committed;
-        let is_busy = !self.pool.flow.pace.under_way().is_below(Weight::FLOOR);
+        let skips = lowest > Some(committed.next()) && flow.announced(facts) <= committed;
+        let is_busy = !flow.pool.proposed_weight().is_below(Weight::FLOOR);
         // A block that this replica has yet to execute may make a request void, or end the epoch.
-        let is_excused = is_busy || skips || open >= self.config.parameters.depth || executed < committed;
-        let (horizon, is_full) = (self.horizon(), self.window_waits());
+        let is_excused = is_busy || skips || open >= facts.config.parameters.depth || executed < committed;
+        let (horizon, is_full) = (flow.horizon(facts), facts.window_waits());
 
         let watches = &mut self.turnaround;
         watches.executing = watches
@@ -245,42 +222,42 @@ impl<S: Signer> Replica<S> {
             watches.forgive(now, Duration::ZERO);
         }
         if is_full && mutant(Mutant::FullWindowRestartsTimer) {
-            watches.restart_watches();
+            self.restart_watches();
         }
     }
 
     /// V12: counts the batches that the other members may get before the first request of the lane.
-    fn watch_turn(&mut self, now: Monotonic) {
-        let (owed, timeout) = (self.turnaround.owed.read(now), self.view.timeout());
-        self.turnaround.turn = self.pool.lane().next().filter(|_| !self.is_primary()).map(|(request, _)| {
-            let of = (self.view.number(), request.id());
+    fn watch_turn(&mut self, facts: &Facts<'_>, flow: &Flow, now: Monotonic) {
+        let (owed, timeout) = (self.turnaround.owed.read(now), facts.view.timeout());
+        self.turnaround.turn = flow.pool.lane().next().filter(|_| !facts.is_primary()).map(|(request, _)| {
+            let of = (facts.view.number(), request.id());
             let known = self.turnaround.turn.filter(|turn| turn.of == of);
             known.filter(|turn| owed > turn.arrived).unwrap_or_else(|| {
-                let (weight, parameters) = (self.pool.weigh(request), &self.config.parameters);
-                let crossing = crossing_time(weight.bytes + self.stray_bytes(), timeout);
-                let before = parameters.depth + u64::from(self.n()) * (1 + weight.batches(parameters));
+                let (weight, parameters) = (flow.pool.weigh(request), &facts.config.parameters);
+                let crossing = crossing_time(weight.bytes + flow.stray_bytes(), timeout);
+                let before = parameters.depth + u64::from(facts.n()) * (1 + weight.batches(parameters));
                 Turn {
                     of,
                     arrived: known.map_or(owed + crossing + timeout / 2, |turn| turn.arrived),
-                    last: self.highest_proposed().max(self.attestations.agreed).plus(before),
+                    last: facts.highest_proposed().max(facts.attestations.agreed).plus(before),
                 }
             })
         });
     }
 
-    /// The readings since which the oldest request of the lane waits.
-    fn lane_since(&self) -> Option<Readings> {
-        let (_, handed) = self.pool.lane().next()?;
-        Some(Readings { idle: handed.idle.max(self.turnaround.idle_from) })
+    /// The reading since which the oldest request of the lane waits.
+    fn lane_since(&self, flow: &Flow) -> Option<Duration> {
+        let (_, handed) = flow.pool.lane().next()?;
+        Some(handed.max(self.turnaround.idle_from))
     }
 
     /// When the first work is overdue, and what this replica then suspects.
-    fn first_due(&self) -> Option<(Monotonic, Suspicion)> {
-        let (watches, tuning, timeout) = (&self.turnaround, &self.config.tuning, self.view.timeout());
-        let limit = watches.limit(tuning.order_least, timeout).filter(|_| !self.is_primary());
-        let lane = self.lane_since();
-        let idle = |limit: Duration| watches.idle.reaches(lane?.idle + limit);
-        let missed = watches.turn.filter(|turn| turn.last < self.progress.executed());
+    fn first_due(&self, facts: &Facts<'_>, flow: &Flow) -> Option<(Monotonic, Suspicion)> {
+        let (watches, tuning, timeout) = (&self.turnaround, &facts.config.tuning, facts.view.timeout());
+        let limit = watches.limit(tuning.order_least, timeout).filter(|_| !facts.is_primary());
+        let lane = self.lane_since(flow);
+        let idle = |limit: Duration| watches.idle.reaches(lane? + limit);
+        let missed = watches.turn.filter(|turn| turn.last < facts.progress.executed());
         let all = [
             (
                 missed.and_then(|turn| watches.owed.reaches(turn.arrived + timeout / 2)),
@@ -290,13 +267,12 @@ impl<S: Signer> Replica<S> {
             (idle(timeout), Suspicion::RequestTimeout),
         ];
         let due = all.into_iter().filter_map(|(at, suspicion)| Some((at?, suspicion)));
-        due.min_by_key(|(at, _)| *at).filter(|_| self.view.is_active() && !self.role.is_pair())
+        due.min_by_key(|(at, _)| *at).filter(|_| facts.view.is_active() && !facts.is_pair)
     }
 
     /// C7: whether the lane has waited so long that its requests may be lost.
-    pub(crate) fn lane_is_late(&self, now: Monotonic) -> bool {
-        let now = self.turnaround.readings(now);
-        self.lane_since().is_some_and(|since| now.idle >= since.idle + self.config.tuning.forward)
+    pub(crate) fn lane_is_late(&self, facts: &Facts<'_>, flow: &Flow, now: Monotonic) -> bool {
+        self.lane_since(flow).is_some_and(|since| self.reading(now) >= since + facts.config.tuning.forward)
     }
 }
 

@@ -3,7 +3,7 @@
 //! A virtual clock counts what each queue would have got if all were served at once. A queue's first request is
 //! due when that clock has advanced by its cost. So a small request overtakes large ones, however many wait.
 
-use crate::normal::weight::Weight;
+use crate::flow::weight::Weight;
 use quorate_types::TransactionId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -26,7 +26,7 @@ impl Queue {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Turns<K> {
+pub(super) struct FairQueue<K> {
     queues: BTreeMap<K, Queue>,
     order: BTreeSet<((u64, u64), K)>,
     /// The virtual clock.
@@ -35,13 +35,13 @@ pub(super) struct Turns<K> {
     weight: Weight,
 }
 
-impl<K> Default for Turns<K> {
+impl<K> Default for FairQueue<K> {
     fn default() -> Self {
         Self { queues: BTreeMap::new(), order: BTreeSet::new(), time: 0, len: 0, weight: Weight::default() }
     }
 }
 
-impl<K: Copy + Ord> Turns<K> {
+impl<K: Copy + Ord> FairQueue<K> {
     /// Queues a request. Within its queue, the lower `ticket` goes first.
     pub(super) fn insert(&mut self, owner: K, ticket: u64, id: TransactionId, weight: Weight) {
         self.len += 1;

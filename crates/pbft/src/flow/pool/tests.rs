@@ -25,7 +25,7 @@ fn name(request: &HashedTransaction) -> (u8, u64) {
 
 fn hand_over(pool: &mut RequestPool) -> Vec<(u8, u64)> {
     std::iter::from_fn(|| {
-        pool.hand_over(NOW, |_| Weight::CEILING, |_, weight| weight, |_| Readings::default()).map(name)
+        pool.hand_over(NOW, |_| Weight::CEILING, |_, weight| weight, |_| Duration::ZERO).map(name)
     })
     .collect()
 }
@@ -44,10 +44,10 @@ fn c6_credit_begins_at_the_floor_and_grows_by_what_finished_lately() {
     assert_eq!(hand_over(&mut pool).len(), 250, "25 ms of work");
     propose(&mut pool, FIRST, 250);
     assert_eq!(hand_over(&mut pool), [], "a proposal frees nothing");
-    pool.flow.credit.finish(FIRST, NOW, horizon);
+    pool.measures.credit.finish(FIRST, NOW, horizon);
     assert_eq!(hand_over(&mut pool).len(), 500);
-    pool.flow.credit.finish(FIRST, NOW.plus(2 * horizon), horizon);
-    assert_eq!(pool.flow.credit.limit(), Weight::FLOOR);
+    pool.measures.credit.finish(FIRST, NOW.plus(2 * horizon), horizon);
+    assert_eq!(pool.measures.credit.limit(), Weight::FLOOR);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn c6_a_small_request_overtakes_large_ones_that_were_due_together() {
     assert_eq!(hand_over(&mut pool), [(1, 0)]);
     submit(&mut pool, request(4, 0, 1)).unwrap();
     propose(&mut pool, FIRST, 1);
-    pool.flow.credit.cancel_through(FIRST);
+    pool.measures.credit.cancel_through(FIRST);
     assert_eq!(hand_over(&mut pool), [(4, 0), (2, 0)]);
 }
 
@@ -154,7 +154,7 @@ fn n2_one_number_is_at_most_once_in_a_batch() {
     hand_over(&mut pool);
     assert_eq!(propose(&mut pool, FIRST, 9), [(1, 0)]);
     pool.release(FIRST, &[sized(1, 0, 1).transaction.nonce()]);
-    assert_eq!((pool.len(), pool.bytes(), pool.flow.dropped.len()), (0, 0, 0));
+    assert_eq!((pool.len(), pool.bytes(), pool.measures.dropped.len()), (0, 0, 0));
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn f15_expired_requests_are_removed() {
     pool.remove_expired(LedgerTime(2));
     assert_eq!(pool.len(), 2, "the proposed request may still execute");
     pool.release(FIRST, &[]);
-    assert_eq!(Vec::from_iter(pool.flow.dropped.iter().map(name)), [(1, 1), (1, 0)]);
+    assert_eq!(Vec::from_iter(pool.measures.dropped.iter().map(name)), [(1, 1), (1, 0)]);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn v14_a_request_that_expires_in_the_waiting_room_is_lost_since_its_plea() {
             pool.begin_view(Seq::ZERO);
         }
         pool.drop_request(&small.id(), Seq::ZERO);
-        pool.flow.lost
+        pool.measures.lost
     };
     assert_eq!(lost(second, false), Some(NOW.plus(second)));
     assert_eq!(lost(3 * second, false), None, "nothing was late");

@@ -22,7 +22,7 @@ fn run_unheard(cluster: &mut Cluster, seconds: u32) {
 }
 
 fn debt_s(cluster: &mut Cluster) -> u64 {
-    (backup(cluster).service.debt + Duration::from_millis(500)).as_secs()
+    (backup(cluster).monitor.service.debt + Duration::from_millis(500)).as_secs()
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn v14_the_suspicion_lasts_only_while_the_debt_is_due() {
     assert_eq!((debt_s(&mut cluster), cluster.status(1).bad_service), (9, None));
     run_unheard(&mut cluster, 10);
     assert_eq!(cluster.status(1).bad_service, Some(BadService::LateRequests));
-    assert!(!backup(&mut cluster).service.suspects);
+    assert!(!backup(&mut cluster).monitor.service.suspects);
     run_unheard(&mut cluster, 30);
     assert_eq!(debt_s(&mut cluster), 21, "the ceiling");
 
@@ -66,7 +66,7 @@ fn second_view_after(seconds: u32) -> Cluster {
 
 #[test]
 fn v14_a_new_view_begins_without_debt_and_ages() {
-    assert_eq!(second_view_after(10).nodes[2].replica.as_ref().unwrap().service.debt, Duration::ZERO);
+    assert_eq!(second_view_after(10).nodes[2].replica.as_ref().unwrap().monitor.service.debt, Duration::ZERO);
 }
 
 #[test]
@@ -96,7 +96,9 @@ fn v14_an_old_block_is_bad_service_for_its_excess_unless_the_backup_lags() {
         run_unheard(&mut cluster, 20);
         let now = cluster.now;
         backup(&mut cluster).attestations.agreed = Seq::new(done);
-        backup(&mut cluster).judge_time(now, Seq::new(1), LedgerTime(now.wall.0 - 8_000));
+        let replica = backup(&mut cluster);
+        let facts = &crate::facts::facts!(replica);
+        replica.monitor.judge_time(facts, now, Seq::new(1), LedgerTime(now.wall.0 - 8_000));
         let _ = cluster.input(1, crate::Input::Deadline);
         run_unheard(&mut cluster, 7);
         debt_s(&mut cluster)
@@ -111,7 +113,7 @@ fn v14_a_request_stays_timed_if_a_quorum_executes_another_batch_in_its_slot() {
     cluster.deliver_if(|from, to, _| (from, to) == (id(1), id(0)) || (from, to) == (id(0), id(1)));
     backup(&mut cluster).attestations.agreed = Seq::new(1);
     let _ = cluster.input(1, crate::Input::Deadline);
-    assert_eq!((cluster.status(1).proposed.get(), backup(&mut cluster).pool.has_timed()), (1, true));
+    assert_eq!((cluster.status(1).proposed.get(), backup(&mut cluster).flow.pool.has_timed()), (1, true));
 }
 
 /// Member 1 has a request, and has lacked blocks for `seconds`.
@@ -137,7 +139,7 @@ fn lacking_blocks(seconds: u32) -> Cluster {
 fn v14_a_backup_that_lacks_blocks_gathers_no_debt() {
     let mut cluster = lacking_blocks(30);
     assert_eq!((cluster.status(1).phase, debt_s(&mut cluster)), (crate::Phase::CatchingUp, 0));
-    assert!(!backup(&mut cluster).service.suspects);
+    assert!(!backup(&mut cluster).monitor.service.suspects);
 }
 
 #[test]
@@ -147,5 +149,5 @@ fn v14_a_request_ages_while_its_backup_lacks_blocks() {
         cluster.deliver_if(|_, _, message| !matches!(message, Message::Forward(_)));
         cluster.advance(STEP);
     }
-    assert!(debt_s(&mut cluster) < 12 && backup(&mut cluster).service.suspects);
+    assert!(debt_s(&mut cluster) < 12 && backup(&mut cluster).monitor.service.suspects);
 }

@@ -77,7 +77,7 @@ fn c6_a_greedy_sender_gets_its_share_but_its_backlog_is_not_held_for_long() {
     let mut cluster = busy_cluster();
     send(&mut cluster, 0..CLIENTS, 1);
     (0..200).for_each(|number| cluster.request(0, transaction(CLIENTS, number)));
-    let pool = &cluster.nodes[0].replica.as_ref().unwrap().pool;
+    let pool = &cluster.nodes[0].replica.as_ref().unwrap().flow.pool;
     assert_eq!(
         pool.count_under_way(),
         usize::from(CLIENTS) + 15 + 2,

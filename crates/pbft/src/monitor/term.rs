@@ -36,8 +36,6 @@ pub(crate) struct Term {
     has_checkpoint: bool,
 }
 
-crate::measured::alike!(Term);
-
 fn length(config: &Config) -> Duration {
     config.tuning.term.unwrap_or(patience(&config.parameters) * TERM)
 }

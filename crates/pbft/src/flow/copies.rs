@@ -3,9 +3,8 @@
 //! Timers cannot tell a slow link from a lost message, and each needless copy slows the link further.
 //! QUIC does not say what has arrived. So the sender asks the peer, with a [`Signal::Fence`].
 
-use crate::outbox::Outbox;
-use crate::recovery::repair::STATEMENT_BYTES;
-use crate::recovery::signal::{Class, Signal};
+use super::Post;
+use crate::flow::signal::{Class, Signal};
 use quorate_crypto::HashedTransaction;
 use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
@@ -16,6 +15,9 @@ use std::time::Duration;
 
 /// A smaller message costs little more than the fence that would save it.
 pub(crate) const LARGE_BYTES: usize = 2_048;
+/// The assumed size of a statement, a header or one signature of a certificate. A replica uses this
+/// size to limit how many bytes it resends to a peer (`repair_bytes`).
+pub(crate) const STATEMENT_BYTES: usize = 256;
 /// While a fence has no answer.
 const FENCE_INTERVAL: Duration = Duration::from_millis(100);
 /// After a copy has arrived, the peer gets this long to verify it. The time doubles with each further copy.
@@ -92,7 +94,7 @@ impl Link {
         self.notes.insert(item, Note { stream, sent, arrived: None, repeats });
     }
 
-    fn fence(&mut self, to: ReplicaId, stream: Class, now: Monotonic, out: &mut Outbox) {
+    fn fence(&mut self, to: ReplicaId, stream: Class, now: Monotonic, out: &mut impl Post) {
         let (asked, answered) = (&mut self.asked[stream as usize], self.answered[stream as usize]);
         if asked.is_none_or(|at| now.since(at) >= FENCE_INTERVAL || (answered == Some(at) && at < now)) {
             *asked = Some(now);
@@ -105,7 +107,7 @@ impl Link {
         to: ReplicaId,
         (item, stream): (Item, Class),
         now: Monotonic,
-        out: &mut Outbox,
+        out: &mut impl Post,
     ) -> bool {
         match self.notes.get(&item).copied().filter(|_| !mutant(Mutant::ResendAtOnce)) {
             Some(Note { stream, arrived: None, .. }) => self.fence(to, stream, now, out),
@@ -123,11 +125,9 @@ impl Link {
 #[derive(Clone, Debug, Default)]
 pub struct Copies(BTreeMap<ReplicaId, Link>);
 
-crate::measured::alike!(Copies);
-
 impl Copies {
     /// Whether to send `message` to `to`. If not, `out` may get a fence, after which a later call allows it.
-    pub fn admits(&mut self, to: ReplicaId, message: &Message, now: Monotonic, out: &mut Outbox) -> bool {
+    pub fn admits(&mut self, to: ReplicaId, message: &Message, now: Monotonic, out: &mut impl Post) -> bool {
         let Some((item, LARGE_BYTES..)) = Item::of(message) else { return true };
         self.0.entry(to).or_default().allows(to, (item, Class::of(message)), now, out)
     }
@@ -138,7 +138,7 @@ impl Copies {
         to: ReplicaId,
         requests: &[&HashedTransaction],
         now: Monotonic,
-        out: &mut Outbox,
+        out: &mut impl Post,
     ) -> bool {
         let Some(item) = requests.first().map(|first| Item::Requests(first.id())) else { return false };
         if requests.iter().map(|request| request.signed().size()).sum::<usize>() < LARGE_BYTES {
@@ -179,7 +179,7 @@ impl Copies {
         to: ReplicaId,
         time: Monotonic,
         now: Monotonic,
-        out: &mut Outbox,
+        out: &mut impl Post,
     ) -> bool {
         let link = self.0.entry(to).or_default();
         let arrived = link.answered[Class::Proposals as usize] >= Some(time);

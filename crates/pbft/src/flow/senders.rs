@@ -3,7 +3,7 @@
 //! A request can cost far more than its estimate, and nothing interrupts it. So turns alone would let every light
 //! write wait for a costly one. A costly key therefore also rests, and leaves the execution idle for the others.
 
-use crate::normal::weight::Weight;
+use crate::flow::weight::Weight;
 use quorate_types::{Monotonic, PublicKey, SignedTransaction};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! The own requests that wait for too long, and the plea that follows (V14).
 
-use super::turns::Turns;
+use super::fair_queue::FairQueue;
 use super::{Request, RequestPool};
-use crate::normal::weight::Weight;
+use crate::flow::weight::Weight;
 use quorate_crypto::HashedTransaction;
 use quorate_types::{LedgerTime, Monotonic, PublicKey, Seq, TransactionId};
 use std::time::Duration;
@@ -12,24 +12,27 @@ const IN_SIGHT: usize = 64;
 
 impl RequestPool {
     pub(crate) fn has_timed(&self) -> bool {
-        !self.flow.timed.is_empty()
+        !self.measures.timed.is_empty()
     }
 
     /// Since when the oldest request is timed. Stops timing those in the slots up to `done`.
     pub(crate) fn oldest_timed(&mut self, done: Seq) -> Option<Monotonic> {
         loop {
-            let (&(since, _), id) = self.flow.timed.first_key_value()?;
-            if self.proposed.get(id).is_none_or(|seq| *seq > done) {
+            let (&(since, _), &id) = self.measures.timed.first_key_value()?;
+            if self.proposed.get(&id).is_none_or(|seq| *seq > done) {
                 return Some(since);
             }
-            self.flow.stop_timing(self.requests.get_mut(id)?);
+            self.measures.stop_timing(self.requests.get_mut(&id)?);
         }
     }
 
     /// The requests that have been timed for `after`, and are in no slot up to `committed`. Oldest first.
     fn late(&self, committed: Seq, after: Duration) -> impl Iterator<Item = &Request> {
-        let late =
-            self.flow.timed.iter().take_while(move |((since, _), _)| self.flow.now.since(*since) >= after);
+        let late = self
+            .measures
+            .timed
+            .iter()
+            .take_while(move |((since, _), _)| self.measures.now.since(*since) >= after);
         let is_open = move |id: &&TransactionId| self.proposed.get(id).is_none_or(|seq| *seq > committed);
         late.map(|(_, id)| id).filter(is_open).map(|id| &*self.requests[id])
     }
@@ -66,7 +69,7 @@ impl RequestPool {
         let key = |request: &Request| request.transaction.signed().transaction.sender;
         let leader = all.iter().copied().min_by_key(|one| (Some(key(one)) <= led, key(one)));
         let leader = leader.map(|request| &request.transaction);
-        let mut turns = Turns::default();
+        let mut turns = FairQueue::default();
         for (ticket, request) in (0..).zip(all) {
             turns.insert(key(request), ticket, request.transaction.id(), request.weight);
         }
@@ -84,7 +87,7 @@ impl RequestPool {
         }
         for id in plea {
             if let Some(request) = self.requests.get_mut(id) {
-                request.timed.pleaded.get_or_insert(self.flow.now);
+                request.timed.pleaded.get_or_insert(self.measures.now);
             }
         }
     }

@@ -3,8 +3,8 @@
 //! A STATUS goes to all peers. They cannot see each other's answers, but the next STATUS shows whether one has
 //! helped. So each peer has a place in a line, and answers once the asker has lacked a thing for long enough.
 
-use crate::replica::Replica;
-use quorate_crypto::Signer;
+use super::Flow;
+use crate::facts::Facts;
 use quorate_types::{Monotonic, ReplicaId, Seq, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,22 +34,16 @@ struct Asker {
 
 /// How long each peer has waited.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Turns(BTreeMap<ReplicaId, Asker>);
+pub(crate) struct Responders(BTreeMap<ReplicaId, Asker>);
 
-crate::measured::alike!(Turns);
-
-impl Turns {
-    pub(crate) fn end(&mut self, turn: Turn) {
-        self.0.insert(turn.to, turn.asker);
-    }
-
+impl Responders {
     /// The other peers had no chance to answer while `peer` was away.
     pub(crate) fn reconnected(&mut self, peer: ReplicaId) {
         self.0.entry(peer).or_default().lacks.clear();
     }
 }
 
-/// This replica's part in the answers to one STATUS. [`Turns::end`] forgets the lacks that it was not asked about.
+/// This replica's part in the answers to one STATUS. [`Flow::end_turn`] forgets the lacks that it was not asked about.
 #[derive(Debug)]
 pub(crate) struct Turn {
     pub(crate) to: ReplicaId,
@@ -86,17 +80,21 @@ impl Turn {
     }
 }
 
-impl<S: Signer> Replica<S> {
-    pub(crate) fn begin_turn(&mut self, to: ReplicaId, now: Monotonic) -> Turn {
-        let mut asker = self.turns.0.remove(&to).unwrap_or_default();
+impl Flow {
+    pub(crate) fn begin_turn(&mut self, facts: &Facts<'_>, to: ReplicaId, now: Monotonic) -> Turn {
+        let mut asker = self.links.responders.0.remove(&to).unwrap_or_default();
         Turn {
             to,
             now,
-            round: self.config.tuning.stall + self.lane.round_trip,
-            place: place(self.me(), to, self.primary(), self.n()),
+            round: facts.config.tuning.stall + self.links.round_trip,
+            place: place(facts.config.me, to, facts.primary(), facts.n()),
             earlier: std::mem::take(&mut asker.lacks),
             asker,
         }
+    }
+
+    pub(crate) fn end_turn(&mut self, turn: Turn) {
+        self.links.responders.0.insert(turn.to, turn.asker);
     }
 }
 

@@ -1,6 +1,6 @@
-use super::Turnaround;
+use super::{Monitor, Turnaround};
 use crate::testing::{Cluster, id, sized, transaction};
-use quorate_types::{Message, Suspicion, View};
+use quorate_types::{Message, Monotonic, Suspicion, View};
 use std::time::Duration;
 
 /// The value of `Tuning::order_least`.
@@ -35,9 +35,11 @@ fn v12_the_limit_follows_the_measured_commit_times() {
     }
     let bound = turnaround.limit(ORDER_LEAST, TIMEOUT).unwrap();
     assert!((ms(235)..ms(245)).contains(&bound), "eight times the usual commit time: {bound:?}");
-    turnaround.double_limit();
-    assert_eq!(turnaround.limit(ORDER_LEAST, TIMEOUT), Some(2 * bound));
-    turnaround.halve_limit();
+    let mut monitor = Monitor { turnaround, ..Monitor::new(4, Monotonic::default()) };
+    monitor.double_limit();
+    assert_eq!(monitor.turnaround.limit(ORDER_LEAST, TIMEOUT), Some(2 * bound));
+    monitor.halve_limit();
+    let mut turnaround = monitor.turnaround;
     assert_eq!(turnaround.limit(ORDER_LEAST, TIMEOUT), Some(bound));
     turnaround.sample(ms(300));
     assert_eq!(turnaround.limit(ORDER_LEAST, TIMEOUT), None, "the request timer expires sooner");

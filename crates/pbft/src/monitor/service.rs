@@ -3,11 +3,12 @@
 //! The other timers replace a bad primary sooner. But each has excuses, and follows a timeout that faulty members
 //! can raise. This rule uses only the ledger's settings, and asks only what clients get.
 
-use crate::outbox::{Outbox, Report};
-use crate::replica::Replica;
-use quorate_crypto::Signer;
+use super::Monitor;
+use crate::facts::Facts;
+use crate::flow::forwarding::Ages;
+use crate::flow::pool::RequestPool;
 use quorate_types::mutants::{Mutant, mutant};
-use quorate_types::{LedgerTime, Message, Monotonic, Notice, Now, Parameters, Seq, Suspicion};
+use quorate_types::{LedgerTime, Monotonic, Now, Parameters, Seq};
 use std::time::Duration;
 
 /// These times are in units.
@@ -29,7 +30,7 @@ pub enum BadService {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Service {
+pub(super) struct Service {
     /// When this replica entered its view. No age counts from before that.
     began: Option<Monotonic>,
     /// How the service has been since `judged`.
@@ -40,22 +41,15 @@ pub(crate) struct Service {
     lost_until: Monotonic,
     /// The same for an old block. `None` after a fresh one.
     old_until: Option<Monotonic>,
-    /// When the service or the suspicion changes without an input.
-    pub(crate) deadline: Option<Monotonic>,
-    pub(crate) suspects: bool,
+    deadline: Option<Monotonic>,
+    suspects: bool,
     /// Until when V10 and V12 rest, because a view has ended in debt.
-    pub(crate) respite: Option<Monotonic>,
+    respite: Option<Monotonic>,
 }
 
-crate::measured::alike!(Service);
-
 impl Service {
-    pub(crate) fn begin_view(&mut self) {
+    pub(super) fn begin_view(&mut self) {
         *self = Self { respite: self.respite, ..Self::default() };
-    }
-
-    pub(crate) fn is_bad(&self) -> bool {
-        self.bad.is_some()
     }
 
     fn age(&self, now: Monotonic) -> Duration {
@@ -68,59 +62,68 @@ pub(super) fn unit(parameters: &Parameters) -> Duration {
     parameters.view_timeout().max(Duration::from_millis(2 * parameters.max_clock_skew_ms))
 }
 
+fn units(facts: &Facts<'_>, count: u32) -> Duration {
+    unit(&facts.config.parameters) * count
+}
+
 /// B. It outlasts a view change at the longest timeout.
 pub(super) fn patience(parameters: &Parameters) -> Duration {
     (unit(parameters) * PATIENCE).max(parameters.view_timeout_max() * 5 / 2)
 }
 
-impl<S: Signer> Replica<S> {
-    fn units(&self, count: u32) -> Duration {
-        unit(&self.config.parameters) * count
+impl Monitor {
+    pub(crate) fn is_service_bad(&self) -> bool {
+        self.service.bad.is_some()
     }
 
-    /// Why this replica suspects its view, by this rule or another (V1).
-    pub(crate) fn suspicion(&self) -> Option<Suspicion> {
-        self.view.suspicion().or((self.service.suspects || self.term_is_overdue()).then_some(Suspicion::Slow))
+    pub(crate) fn suspects_service(&self) -> bool {
+        self.service.suspects
+    }
+
+    /// When the service or the suspicion changes without an input.
+    pub(crate) fn service_deadline(&self) -> Option<Monotonic> {
+        self.service.deadline
+    }
+
+    pub(super) fn gives_respite(&self) -> bool {
+        self.service.respite.is_some()
     }
 
     /// Whether the debt is half of what ends a view.
-    fn is_in_debt(&self) -> bool {
-        self.service.debt >= patience(&self.config.parameters) / 2
+    fn is_in_debt(&self, facts: &Facts<'_>) -> bool {
+        self.service.debt >= patience(&facts.config.parameters) / 2
     }
 
-    pub(crate) fn lasting_bad_service(&self) -> Option<BadService> {
-        self.service.bad.filter(|_| self.is_in_debt())
+    pub(crate) fn lasting_bad_service(&self, facts: &Facts<'_>) -> Option<BadService> {
+        self.service.bad.filter(|_| self.is_in_debt(facts))
     }
 
     /// Called when this replica leaves a view. If overload has caused the debt, the links are still full, and the
     /// quick timers would end one view after another.
-    pub(crate) fn end_service(&mut self, now: Monotonic) {
-        if self.is_in_debt() {
-            self.service.respite = Some(now.plus(patience(&self.config.parameters)));
+    pub(crate) fn end_service(&mut self, facts: &Facts<'_>, now: Monotonic) {
+        if self.is_in_debt(facts) {
+            self.service.respite = Some(now.plus(patience(&facts.config.parameters)));
         }
         self.service.begin_view();
     }
 
-    pub(crate) fn late_after(&self) -> Duration {
-        self.units(LATE)
-    }
-
     /// How long a request must have been timed before this replica pleads with it, and how long a large one. That may
     /// wait for a large one of each member, and copies would fill the links. `None` if this replica judges no view.
-    pub(crate) fn pleads_after(&self, now: Monotonic) -> Option<[Duration; 2]> {
-        self.service.began?;
-        let units = if now < self.service.lost_until { [0, 0] } else { [LATE, LATE + u32::from(self.n())] };
-        Some(units.map(|count| self.units(count)))
+    pub(crate) fn pleads_after(&self, facts: &Facts<'_>, now: Monotonic) -> Option<Ages> {
+        self.service.began.filter(|_| !mutant(Mutant::KeepLateRequests))?;
+        let counts = if now < self.service.lost_until { [0, 0] } else { [LATE, LATE + u32::from(facts.n())] };
+        let [small, large] = counts.map(|count| units(facts, count));
+        Some(Ages { small, large, late: units(facts, LATE) })
     }
 
     /// Judges the `time` of block `seq`, which this replica has just executed.
-    pub(crate) fn judge_time(&mut self, now: Now, seq: Seq, time: LedgerTime) {
+    pub(super) fn judge_time(&mut self, facts: &Facts<'_>, now: Now, seq: Seq, time: LedgerTime) {
         let age =
             Duration::from_millis(now.wall.0.saturating_sub(time.0)).min(self.service.age(now.monotonic));
         let excess =
-            age.saturating_sub(self.units(OLD)).min(patience(&self.config.parameters) + self.units(1));
+            age.saturating_sub(units(facts, OLD)).min(patience(&facts.config.parameters) + units(facts, 1));
         // A replica that lags finds every block old. But f + 1 correct ones execute a block before a quorum has.
-        let lags = seq <= self.done() || self.slots.get(&seq).is_some_and(|slot| slot.block.is_some());
+        let lags = seq <= facts.done() || facts.slots.get(&seq).is_some_and(|slot| slot.block.is_some());
         if excess.is_zero() || mutant(Mutant::IgnoreBlockTime) {
             self.service.old_until = None;
         } else if !lags || self.service.old_until.is_some() {
@@ -129,31 +132,37 @@ impl<S: Signer> Replica<S> {
     }
 
     /// When the block that is due (K6) will be overdue.
-    fn overdue_at(&self, now: Now) -> Option<Monotonic> {
-        let due = self.obligation.filter(|_| self.progress.executed() >= self.done())?;
-        let grace = self.units(OLD) + self.config.parameters.tick();
-        let due = Duration::from_millis(due.max(self.progress.ledger_time()).0).saturating_add(grace);
+    fn overdue_at(&self, facts: &Facts<'_>, now: Now) -> Option<Monotonic> {
+        let due = facts.obligation.filter(|_| facts.progress.executed() >= facts.done())?;
+        let grace = units(facts, OLD) + facts.config.parameters.tick();
+        let due = Duration::from_millis(due.max(facts.progress.ledger_time()).0).saturating_add(grace);
         let left = due.saturating_sub(Duration::from_millis(now.wall.0));
         Some(now.monotonic.plus(left.max(grace.saturating_sub(self.service.age(now.monotonic)))))
     }
 
-    /// Updates the debt and the suspicion. Runs after every input.
-    pub(crate) fn judge_service(&mut self, now: Now, out: &mut Outbox) {
+    /// Updates the debt and the suspicion, and returns the latter if it has changed. Runs after every input.
+    pub(crate) fn judge_service(
+        &mut self,
+        facts: &Facts<'_>,
+        pool: &mut RequestPool,
+        now: Now,
+    ) -> Option<bool> {
         self.service.respite.take_if(|end| *end <= now.monotonic);
-        let lost = self.pool.flow.lost.take();
-        if !self.view.is_active() || self.is_primary() || !self.can_vote() || self.role.is_pair() {
-            return self.service.begin_view();
+        let lost = pool.take_lost();
+        if !facts.view.is_active() || facts.is_primary() || !facts.can_vote || facts.is_pair {
+            self.service.begin_view();
+            return None;
         }
-        let (at, patience) = (now.monotonic, patience(&self.config.parameters));
+        let (at, patience) = (now.monotonic, patience(&facts.config.parameters));
         let (late, after_loss, ceiling) =
-            (self.late_after(), self.units(AFTER_LOSS), patience + self.units(1));
+            (units(facts, LATE), units(facts, AFTER_LOSS), patience + units(facts, 1));
         let began = *self.service.began.get_or_insert(at);
         let late_at = |since: Monotonic| since.max(began).plus(late);
         // Until a slot is committed here, the quorum may have executed another batch in it.
-        let late_request = self.pool.oldest_timed(self.done().min(self.progress.committed())).map(late_at);
+        let late_request = pool.oldest_timed(facts.done().min(facts.progress.committed())).map(late_at);
         // It cannot see what the primary has ordered. The f + 1 correct members behind the checkpoint can.
-        let lacks_blocks = self.catching_up && !self.only_execution_lags();
-        let overdue = self.overdue_at(now);
+        let lacks_blocks = facts.catching_up && !facts.only_execution_lags();
+        let overdue = self.overdue_at(facts, now);
 
         let service = &mut self.service;
         let passed = at.since(std::mem::replace(&mut service.judged, at));
@@ -180,17 +189,7 @@ impl<S: Signer> Replica<S> {
         service.deadline = changes.into_iter().flatten().filter(|change| *change > at).min();
 
         let suspects = (service.debt >= patience || is_past(too_late)) && !mutant(Mutant::TolerateBadService);
-        if suspects {
-            self.view.note_suspected();
-        }
-        if std::mem::replace(&mut service.suspects, suspects) != suspects && self.view.suspicion().is_none() {
-            let view = self.view.number();
-            out.report(match suspects {
-                true => Report::Suspects { view, suspicion: Suspicion::Slow },
-                false => Report::SuspicionWithdrawn { view },
-            });
-            out.broadcast(Message::Notice(Notice::Status(self.own_status())));
-        }
+        (std::mem::replace(&mut service.suspects, suspects) != suspects).then_some(suspects)
     }
 }
 

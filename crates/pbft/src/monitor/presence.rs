@@ -25,8 +25,6 @@ pub(crate) struct Presence {
     awaited: Monotonic,
 }
 
-crate::measured::alike!(Presence);
-
 impl Presence {
     pub(crate) fn new(members: u16, now: Monotonic) -> Self {
         Self { members: vec![Signs { heard: now, missed: None }; usize::from(members)], awaited: now }
