@@ -23,7 +23,7 @@
 //! 1. Upon receiving a transaction: the host checks the transaction against the executed state and
 //!    admits it. [`on_requests`](Replica::on_requests) adds it to the
 //!    [`RequestPool`](flow::pool::RequestPool). At its turn,
-//!    [`hand_over`](Replica::hand_over) forwards it to the primary.
+//!    [`forward_waiting`](Replica::forward_waiting) forwards it to the primary.
 //! 2. When enough requests wait at the primary: [`propose`](Replica::propose) cuts a batch and
 //!    broadcasts it with a PRE-PREPARE.
 //! 3. Upon receiving a PRE-PREPARE: [`on_proposal`](Replica::on_proposal) checks the batch, records

@@ -291,7 +291,7 @@ impl<S: Signer> Replica<S> {
         }
         self.reserve(out);
         self.drop_expired(now);
-        self.hand_over(now, out);
+        self.forward_waiting(now, out);
         self.propose(now, out);
         self.execute_committed(out);
         self.catch_up(now, out);
@@ -302,7 +302,7 @@ impl<S: Signer> Replica<S> {
             self.consider_view_change(now, out);
         }
         self.update_request_timer(now);
-        self.flow.plead_in_doubt(&facts!(self), self.doubts_primary(), now, out);
+        self.flow.rebroadcast_in_doubt(&facts!(self), self.doubts_primary(), now, out);
         self.update_periodic_timers(now);
     }
 

@@ -128,17 +128,18 @@ impl Flow {
     /// on some batches while others travel.
     fn full_batch(&self, facts: &Facts<'_>) -> Weight {
         let percent = if self.links.round_trip < LONG_LINK { 40 } else { 8 };
-        let pace = &self.pool.measures.pace;
-        let part = pace.limit().percent(percent);
-        let mut full = part.above((pace.under_way() + part).above(pace.limit())).bounded();
+        let proposal_window = &self.pool.measures.proposal_window;
+        let part = proposal_window.limit().percent(percent);
+        let mut full =
+            part.above((proposal_window.under_way() + part).above(proposal_window.limit())).bounded();
         full.bytes = full.bytes.min(facts.config.parameters.block_max_bytes as usize);
         full
     }
 
     /// N1: whether requests wait, and the links and the execution keep up with the earlier proposals.
     fn has_more_to_propose(&self) -> bool {
-        let pace = &self.pool.measures.pace;
-        self.pool.has_ready() && pace.under_way().is_below(pace.limit())
+        let proposal_window = &self.pool.measures.proposal_window;
+        self.pool.has_ready() && proposal_window.under_way().is_below(proposal_window.limit())
     }
 
     /// Whether enough requests are waiting to justify a new block. The threshold depends on how

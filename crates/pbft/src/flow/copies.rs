@@ -1,7 +1,7 @@
 //! Holds back a second copy of a large message while the first may still be on its way (R3).
 //!
 //! Timers cannot tell a slow link from a lost message, and each needless copy slows the link further.
-//! QUIC does not say what has arrived. So the sender asks the peer, with a [`Signal::Fence`].
+//! QUIC does not say what has arrived. So the sender asks the peer, with a [`Signal::Barrier`].
 
 use super::Post;
 use crate::flow::signal::{Class, Signal};
@@ -19,7 +19,7 @@ pub(crate) const LARGE_BYTES: usize = 2_048;
 /// size to limit how many bytes it resends to a peer (`repair_bytes`).
 pub(crate) const STATEMENT_BYTES: usize = 256;
 /// While a fence has no answer.
-const FENCE_INTERVAL: Duration = Duration::from_millis(100);
+const BARRIER_INTERVAL: Duration = Duration::from_millis(100);
 /// After a copy has arrived, the peer gets this long to verify it. The time doubles with each further copy.
 const FIRST_GAP: Duration = Duration::from_millis(150);
 const MAX_DOUBLINGS: u32 = 4;
@@ -94,11 +94,11 @@ impl Link {
         self.notes.insert(item, Note { stream, sent, arrived: None, repeats });
     }
 
-    fn fence(&mut self, to: ReplicaId, stream: Class, now: Monotonic, out: &mut impl Post) {
+    fn barrier(&mut self, to: ReplicaId, stream: Class, now: Monotonic, out: &mut impl Post) {
         let (asked, answered) = (&mut self.asked[stream as usize], self.answered[stream as usize]);
-        if asked.is_none_or(|at| now.since(at) >= FENCE_INTERVAL || (answered == Some(at) && at < now)) {
+        if asked.is_none_or(|at| now.since(at) >= BARRIER_INTERVAL || (answered == Some(at) && at < now)) {
             *asked = Some(now);
-            out.send(to, Signal::Fence { stream, at: now }.message());
+            out.send(to, Signal::Barrier { stream, at: now }.message());
         }
     }
 
@@ -110,7 +110,7 @@ impl Link {
         out: &mut impl Post,
     ) -> bool {
         match self.notes.get(&item).copied().filter(|_| !mutant(Mutant::ResendAtOnce)) {
-            Some(Note { stream, arrived: None, .. }) => self.fence(to, stream, now, out),
+            Some(Note { stream, arrived: None, .. }) => self.barrier(to, stream, now, out),
             Some(Note { arrived: Some(at), repeats, .. }) if now.since(at) < FIRST_GAP * (1 << repeats) => {}
             _ => {
                 self.note(item, stream, now);
@@ -184,14 +184,14 @@ impl Copies {
         let link = self.0.entry(to).or_default();
         let arrived = link.answered[Class::Proposals as usize] >= Some(time);
         if !arrived {
-            link.fence(to, Class::Proposals, now, out);
+            link.barrier(to, Class::Proposals, now, out);
         }
         arrived
     }
 
     /// Takes the answer of `peer` to a fence.
     pub fn answered(&mut self, peer: ReplicaId, signal: Signal, now: Monotonic) {
-        let (Signal::Fence { stream, at }, Some(link)) = (signal, self.0.get_mut(&peer)) else { return };
+        let (Signal::Barrier { stream, at }, Some(link)) = (signal, self.0.get_mut(&peer)) else { return };
         if link.answered[stream as usize] < Some(at) && Some(at) <= link.asked[stream as usize] {
             link.answered[stream as usize] = Some(at);
             for note in link.notes.values_mut().filter(|note| note.stream == stream && note.sent < at) {

@@ -30,7 +30,7 @@ pub(super) struct Forwarder {
     unproven: Option<(Seq, Monotonic)>,
     uplink: Uplink,
     /// Whether this replica has pleaded since it began to doubt the primary.
-    pleaded: bool,
+    rebroadcast: bool,
     /// The key that led the last plea of V14.
     led: Option<PublicKey>,
 }
@@ -57,24 +57,24 @@ impl Flow {
     }
 
     /// C6: frees the credit of the blocks that a quorum has executed, even if this replica has not.
-    fn free_credit(&mut self, facts: &Facts<'_>, now: Monotonic) {
+    fn free_windows(&mut self, facts: &Facts<'_>, now: Monotonic) {
         let done = facts.done();
         let (horizon, executed, leads) = (self.horizon(facts), facts.progress.executed(), facts.is_primary());
         let measures = &mut *self.pool.measures;
         // A large request would make room for two, and each member's second would wait for all the others' twice.
         if measures.last_wait > 2 * horizon {
-            measures.credit.cancel_through(done);
+            measures.forward_window.cancel_through(done);
         }
-        measures.credit.finish(done, now, horizon);
-        measures.pace.finish(done, now, horizon);
+        measures.forward_window.finish(done, now, horizon);
+        measures.proposal_window.finish(done, now, horizon);
         // Some blocks are proven only by a later one (M8, K4), so they must not hold the credit for ever.
         let (unproven, timeout) =
             (&mut self.links.forwarder.unproven, facts.config.parameters.view_timeout());
         if let Some((seq, _)) = unproven.take_if(|(seq, since)| *seq <= done || now.since(*since) >= timeout)
         {
-            measures.credit.cancel_through(seq);
+            measures.forward_window.cancel_through(seq);
             if leads {
-                measures.pace.cancel_through(seq);
+                measures.proposal_window.cancel_through(seq);
             }
         }
         *unproven = unproven.or((executed > done).then_some((executed, now)));
@@ -89,7 +89,7 @@ impl Flow {
 
     /// C6: the bytes that have left the lane, but may still delay it on the link to the primary.
     pub(crate) fn stray_bytes(&self) -> usize {
-        self.links.forwarder.uplink.beside(self.pool.lane_bytes())
+        self.links.forwarder.uplink.beside(self.pool.forwarded_bytes())
     }
 
     /// C6: the weight that fills the links. A key may have that under way on top of its share. More would form
@@ -97,7 +97,7 @@ impl Flow {
     fn on_the_links(&self, facts: &Facts<'_>) -> Weight {
         let travel = self.links.round_trip * ROUND_TRIPS;
         let percent = 100 * travel.as_micros() / self.horizon(facts).as_micros().max(1);
-        self.pool.measures.credit.returned().percent(u8::try_from(percent).unwrap_or(100))
+        self.pool.measures.forward_window.returned().percent(u8::try_from(percent).unwrap_or(100))
     }
 
     /// Charges the senders of the executed block `seq`, and removes its requests. The last arguments are those of
@@ -130,7 +130,7 @@ impl Flow {
 
     /// C6: hands over the requests for which there is credit. Runs after every input. `reading` is that of the
     /// monitor's stopwatch. Returns when a key's wait ends.
-    pub(crate) fn hand_over(
+    pub(crate) fn forward_waiting(
         &mut self,
         facts: &Facts<'_>,
         reading: Duration,
@@ -138,7 +138,7 @@ impl Flow {
         out: &mut impl Post,
     ) -> Option<Monotonic> {
         let now = now.monotonic;
-        self.free_credit(facts, now);
+        self.free_windows(facts, now);
         self.confirm_forwards(facts, now, out);
         let (on_the_links, timeout) = (self.on_the_links(facts), facts.view.timeout());
         let (stray, Forwarder { senders, uplink, .. }) = (self.stray_bytes(), &mut self.links.forwarder);
@@ -154,80 +154,100 @@ impl Flow {
         // A plea neither rests nor is scaled, since it must get the primary timed (C7).
         let scale = |source: &Source, weight: Weight| match source {
             Source::Client(key) => senders.scale(key, weight),
-            Source::Plea(..) => weight,
+            Source::Rebroadcast(..) => weight,
         };
         let share = |source: &Source| match source {
             Source::Client(key) if rests(key) => Weight::default(),
             Source::Client(key) if is_busy && senders.is_in_debt(key, now) => Weight::default(),
             Source::Client(key) => senders.share(Some(key)) + on_the_links,
-            Source::Plea(..) => senders.share(None) + on_the_links,
+            Source::Rebroadcast(..) => senders.share(None) + on_the_links,
         };
         let sends = facts.view.is_active() && !facts.is_primary();
-        let mut handed = Vec::new();
+        let mut forwarded = Vec::new();
         while (!sends || uplink.is_open() || mutant(Mutant::HandOverEverything))
             && let Some(request) = self
                 .pool
-                .hand_over(now, share, scale, |bytes| reading + crossing_time(bytes + stray, timeout))
+                .forward_next(now, share, scale, |bytes| reading + crossing_time(bytes + stray, timeout))
         {
             if sends {
                 uplink.send(request.signed().size());
-                handed.push(request.signed().clone());
+                forwarded.push(request.signed().clone());
             }
         }
-        if !handed.is_empty() {
+        if !forwarded.is_empty() {
             self.links.copies.note_forward(facts.primary(), now);
-            self.forward(facts, facts.primary(), handed, out);
+            self.forward(facts, facts.primary(), forwarded, out);
             self.confirm_forwards(facts, now, out);
         }
         pause.into_iter().chain(first_rested.get()).min()
     }
 
     /// C7: pleads as soon as this replica `doubts` the primary or has left the view, and has requests.
-    pub(crate) fn plead_in_doubt(&mut self, facts: &Facts<'_>, doubts: bool, now: Now, out: &mut impl Post) {
-        let pleads = (!facts.view.is_active() || doubts) && self.pool.has_ready();
-        if !std::mem::replace(&mut self.links.forwarder.pleaded, pleads) && pleads {
-            self.plead(facts, now, out);
+    pub(crate) fn rebroadcast_in_doubt(
+        &mut self,
+        facts: &Facts<'_>,
+        doubts: bool,
+        now: Now,
+        out: &mut impl Post,
+    ) {
+        let rebroadcasts = (!facts.view.is_active() || doubts) && self.pool.has_ready();
+        if !std::mem::replace(&mut self.links.forwarder.rebroadcast, rebroadcasts) && rebroadcasts {
+            self.rebroadcast(facts, now, out);
         }
     }
 
     /// C7: repeats a plea, or begins one if the lane `is_late`, before this replica suspects the primary.
-    pub(crate) fn plead_again(&mut self, facts: &Facts<'_>, is_late: bool, now: Now, out: &mut impl Post) {
-        if self.links.forwarder.pleaded || is_late {
-            self.plead(facts, now, out);
+    pub(crate) fn rebroadcast_again(
+        &mut self,
+        facts: &Facts<'_>,
+        is_late: bool,
+        now: Now,
+        out: &mut impl Post,
+    ) {
+        if self.links.forwarder.rebroadcast || is_late {
+            self.rebroadcast(facts, now, out);
         }
     }
 
     /// C7: sends the lane to the primary again, and its first floor to all other members. They then time
     /// these requests too.
-    fn plead(&mut self, facts: &Facts<'_>, now: Now, out: &mut impl Post) {
+    fn rebroadcast(&mut self, facts: &Facts<'_>, now: Now, out: &mut impl Post) {
         let me = facts.config.me;
         for peer in ReplicaId::all(facts.n()).filter(|peer| *peer != me) {
-            self.resend_lane(facts, peer, now, out);
+            self.forward_again(facts, peer, now, out);
         }
     }
 
     /// V14: pleads with the other backups while a request is late, proposed or not.
-    pub(crate) fn plead_with_late(&mut self, facts: &Facts<'_>, ages: Ages, now: Now, out: &mut impl Post) {
+    pub(crate) fn rebroadcast_late(&mut self, facts: &Facts<'_>, ages: Ages, now: Now, out: &mut impl Post) {
         let (past, committed, now) = (facts.surely_past(now), facts.progress.committed(), now.monotonic);
         self.pool.remove_late_expired(committed, ages.small, past);
-        let (plea, spared) = (
-            self.pool.plea(committed, [ages.small, ages.large], self.links.forwarder.led),
+        let (rebroadcast, spared) = (
+            self.pool.rebroadcast(committed, [ages.small, ages.large], self.links.forwarder.led),
             [facts.config.me, facts.primary()],
         );
         for peer in ReplicaId::all(facts.n()).filter(|peer| !spared.contains(peer)) {
-            if self.links.copies.allows(peer, &plea, now, out) {
-                self.links.forwarder.led = plea.first().map(|first| first.signed().transaction.sender);
-                self.forward(facts, peer, plea.iter().map(|request| request.signed().clone()).collect(), out);
+            if self.links.copies.allows(peer, &rebroadcast, now, out) {
+                self.links.forwarder.led = rebroadcast.first().map(|first| first.signed().transaction.sender);
+                self.forward(
+                    facts,
+                    peer,
+                    rebroadcast.iter().map(|request| request.signed().clone()).collect(),
+                    out,
+                );
             }
         }
-        let plea = Vec::from_iter(plea.into_iter().map(HashedTransaction::id));
-        self.pool.note_plea(&plea, committed, ages.late);
+        let rebroadcast = Vec::from_iter(rebroadcast.into_iter().map(HashedTransaction::id));
+        self.pool.note_rebroadcast(&rebroadcast, committed, ages.late);
     }
 
-    pub(crate) fn resend_lane(&mut self, facts: &Facts<'_>, to: ReplicaId, now: Now, out: &mut impl Post) {
-        let most =
-            if to == facts.primary() && facts.view.is_active() { Weight::CEILING } else { Weight::FLOOR };
-        let requests = self.pool.first_of(self.pool.lane().map(|(request, _)| request), most);
+    pub(crate) fn forward_again(&mut self, facts: &Facts<'_>, to: ReplicaId, now: Now, out: &mut impl Post) {
+        let most = if to == facts.primary() && facts.view.is_active() {
+            Weight::MAX_WINDOW
+        } else {
+            Weight::MIN_WINDOW
+        };
+        let requests = self.pool.first_of(self.pool.forwarded().map(|(request, _)| request), most);
         if self.links.copies.allows(to, &requests, now.monotonic, out) {
             self.forward(facts, to, requests.iter().map(|request| request.signed().clone()).collect(), out);
         }

@@ -12,7 +12,7 @@ mod fair_queue;
 mod late;
 
 use crate::flow::weight::Weight;
-use crate::flow::window::Credit;
+use crate::flow::window::FlowWindow;
 use crate::measured::Measured;
 use crate::verdict::Ignored;
 use fair_queue::FairQueue;
@@ -30,7 +30,7 @@ use std::time::Duration;
 pub(crate) enum Source {
     Client(PublicKey),
     /// A peer that pleads because the primary does not order the requests of this key, or of any further keys.
-    Plea(ReplicaId, Option<PublicKey>),
+    Rebroadcast(ReplicaId, Option<PublicKey>),
 }
 
 /// This many keys of a peer's pleas get a turn each. The others share one, so a faulty peer counts as a few clients.
@@ -38,20 +38,20 @@ const KEYS_PER_PEER: usize = 8;
 
 /// The waiting room gets half of the pool, and the members' queues the rest. Pleas may use this much more, so that
 /// clients who fill the room cannot keep them out.
-const PLEA_RESERVE: usize = 4 << 20;
+const REBROADCAST_RESERVE: usize = 4 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Request {
     transaction: HashedTransaction,
     weight: Weight,
     /// The credit that the request took at its last handover.
-    credit: Weight,
+    forward_window: Weight,
     /// When the request entered its present queue.
     since: Monotonic,
     /// If this replica answers for the request: its source, and its ticket for the waiting room.
     own: Option<(Source, u64)>,
     /// If the request is in the lane: the monitor's stopwatch at its handover.
-    handed: Option<Measured<Duration>>,
+    forwarded: Option<Measured<Duration>>,
     timed: Measured<Timed>,
     /// The request's places in `RequestPool::ready`. Several members may hand over one request, and each
     /// times it.
@@ -64,7 +64,7 @@ struct Timed {
     /// Its key in `Measures::timed`: when it left the waiting room, and a number for its order.
     key: Option<(Monotonic, u64)>,
     /// When it first was in a plea beside a late request.
-    pleaded: Option<Monotonic>,
+    rebroadcast: Option<Monotonic>,
     /// The slot with which its credit comes back.
     slot: Option<Seq>,
 }
@@ -73,9 +73,9 @@ struct Timed {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Measures {
     /// Limits the lane.
-    pub(super) credit: Credit<Source>,
+    pub(super) forward_window: FlowWindow<Source>,
     /// Limits the primary's proposals. A backup counts them too, to know when the primary may pause.
-    pub(super) pace: Credit<()>,
+    pub(super) proposal_window: FlowWindow<()>,
     /// The own requests that the last input removed without an outcome.
     pub(super) dropped: Vec<HashedTransaction>,
     /// Since when the oldest of them was timed, or pleaded with.
@@ -109,7 +109,7 @@ impl Measures {
     /// without the request nothing would time it.
     fn recall(&mut self, request: &mut Request, kept: Seq) {
         if let (Some((source, _)), Some(seq)) = (request.own, request.timed.slot.take_if(|seq| *seq > kept)) {
-            self.credit.cancel_in(seq, source, request.credit);
+            self.forward_window.cancel_in(seq, source, request.forward_window);
         }
     }
 }
@@ -158,7 +158,7 @@ impl RequestPool {
 
     /// The weight of the proposals that a quorum has not executed.
     pub(crate) fn proposed_weight(&self) -> Weight {
-        self.measures.pace.under_way()
+        self.measures.proposal_window.under_way()
     }
 
     pub(crate) fn begin_input(&mut self, now: Monotonic) {
@@ -171,11 +171,11 @@ impl RequestPool {
     }
 
     /// The queue for a request of `key` with which `peer` pleads.
-    fn plea_source(&self, peer: ReplicaId, key: PublicKey) -> Source {
-        let of = |key| Source::Plea(peer, Some(key));
+    fn rebroadcast_source(&self, peer: ReplicaId, key: PublicKey) -> Source {
+        let of = |key| Source::Rebroadcast(peer, Some(key));
         let others = self.room.owners_in(of(PublicKey([0; 32]))..=of(PublicKey([u8::MAX; 32])));
         let has_turn = others.filter(|other| *other != of(key)).count() < KEYS_PER_PEER;
-        Source::Plea(peer, has_turn.then_some(key))
+        Source::Rebroadcast(peer, has_turn.then_some(key))
     }
 
     /// Makes `transaction` this replica's own. It comes from a client, or in the plea of the peer `from`. Only one own
@@ -193,7 +193,9 @@ impl RequestPool {
         let key = transaction.signed().transaction.sender;
         let (source, most_bytes, reserve) = match from {
             None => (Source::Client(key), limits::POOL_BYTES_PER_SENDER, 0),
-            Some(peer) => (self.plea_source(peer, key), 2 * Weight::FLOOR.bytes, PLEA_RESERVE),
+            Some(peer) => {
+                (self.rebroadcast_source(peer, key), 2 * Weight::MIN_WINDOW.bytes, REBROADCAST_RESERVE)
+            }
         };
         let quota = (limits::POOL_REQUESTS_PER_SENDER, most_bytes);
         let free = (limits::POOL_BYTES / 2 + reserve).saturating_sub(self.room.weight().bytes);
@@ -214,7 +216,7 @@ impl RequestPool {
     }
 
     /// Queues a request that `member` has handed over to this primary.
-    pub(crate) fn insert_handed(
+    pub(crate) fn insert_forwarded(
         &mut self,
         transaction: HashedTransaction,
         member: ReplicaId,
@@ -237,8 +239,8 @@ impl RequestPool {
                 self.dequeue(&earlier, None);
             }
         }
-        let quota = (limits::POOL_REQUESTS_PER_PEER, 2 * Weight::CEILING.bytes);
-        let free = (limits::POOL_BYTES / 2 - PLEA_RESERVE).saturating_sub(self.ready.weight().bytes);
+        let quota = (limits::POOL_REQUESTS_PER_PEER, 2 * Weight::MAX_WINDOW.bytes);
+        let free = (limits::POOL_BYTES / 2 - REBROADCAST_RESERVE).saturating_sub(self.ready.weight().bytes);
         if !fits(self.ready.held_by(owner), weight, quota, free) {
             return Err(Ignored::PoolFull);
         }
@@ -257,9 +259,18 @@ impl RequestPool {
     fn keep(&mut self, transaction: HashedTransaction, weight: Weight, since: Monotonic) -> &mut Request {
         let id = transaction.id();
         self.by_nonce.insert((transaction.signed().transaction.nonce(), id));
-        let (credit, timed, queued) = (weight, Measured::default(), Vec::new());
+        let (forward_window, timed, queued) = (weight, Measured::default(), Vec::new());
         let new = || {
-            Box::new(Request { transaction, weight, credit, since, own: None, handed: None, timed, queued })
+            Box::new(Request {
+                transaction,
+                weight,
+                forward_window,
+                since,
+                own: None,
+                forwarded: None,
+                timed,
+                queued,
+            })
         };
         self.requests.entry(id).or_insert_with(new)
     }
@@ -276,28 +287,29 @@ impl RequestPool {
     /// C6: moves the next request from the waiting room into the lane, if the credit is open. A source may
     /// have no more under way than `share` says, and `scale` turns its estimates into credit. `reading` gets the
     /// bytes of the lane with this request.
-    pub(crate) fn hand_over(
+    pub(crate) fn forward_next(
         &mut self,
         now: Monotonic,
         share: impl Fn(&Source) -> Weight,
         scale: impl FnOnce(&Source, Weight) -> Weight,
         reading: impl FnOnce(usize) -> Duration,
     ) -> Option<&HashedTransaction> {
-        let credit = &mut self.measures.credit;
-        let is_open = credit.under_way().is_below(credit.limit());
+        let forward_window = &mut self.measures.forward_window;
+        let is_open = forward_window.under_way().is_below(forward_window.limit());
         let unlimited = mutant(Mutant::HandOverEverything);
         if !is_open && !unlimited {
             return None;
         }
-        let id = self.room.next(|source, _| unlimited || credit.of(source).is_below(share(source)))?;
+        let id =
+            self.room.next(|source, _| unlimited || forward_window.of(source).is_below(share(source)))?;
         let request = self.requests.get_mut(&id)?;
         self.tickets += 1;
         self.ready.insert(None, self.tickets, id, request.weight);
         request.queued.push((None, self.tickets));
-        (request.since, request.handed) = (now, Some(Measured(reading(self.ready.held_by(None).1))));
+        (request.since, request.forwarded) = (now, Some(Measured(reading(self.ready.held_by(None).1))));
         let (source, _) = request.own?;
-        request.credit = scale(&source, request.weight);
-        credit.take(source, request.credit);
+        request.forward_window = scale(&source, request.weight);
+        forward_window.take(source, request.forward_window);
         self.measures.start_timing(request);
         Some(&request.transaction)
     }
@@ -312,15 +324,17 @@ impl RequestPool {
         if request.own.and(slot).is_some() {
             self.measures.start_timing(request);
         }
-        match (request.own, request.handed.take(), slot) {
+        match (request.own, request.forwarded.take(), slot) {
             (None, ..) => _ = self.forget(id, Seq::ZERO),
             (Some((source, ticket)), None, _) => self.room.remove(source, ticket),
             (Some((source, _)), Some(_), Some(seq)) => {
                 self.measures.recall(request, Seq::ZERO);
-                self.measures.credit.place(seq, source, request.credit);
+                self.measures.forward_window.place(seq, source, request.forward_window);
                 request.timed.slot = Some(seq);
             }
-            (Some((source, _)), Some(_), None) => self.measures.credit.cancel(source, request.credit),
+            (Some((source, _)), Some(_), None) => {
+                self.measures.forward_window.cancel(source, request.forward_window)
+            }
         }
     }
 
@@ -338,7 +352,7 @@ impl RequestPool {
         if let Some(request) = self.requests.get_mut(id) {
             let timed = self.measures.stop_timing(request);
             self.measures.lost =
-                [self.measures.lost, timed, request.timed.pleaded].into_iter().flatten().min();
+                [self.measures.lost, timed, request.timed.rebroadcast].into_iter().flatten().min();
         }
         self.dequeue(id, None);
         let own = self.forget(id, kept);
@@ -356,8 +370,8 @@ impl RequestPool {
             return false;
         }
         let weight = Weight::of_batch(batch.batch());
-        self.measures.pace.take((), weight);
-        self.measures.pace.place(seq, (), weight);
+        self.measures.proposal_window.take((), weight);
+        self.measures.proposal_window.place(seq, (), weight);
         self.proposed_bytes += batch.batch().size();
         for id in batch.ids() {
             self.proposed.entry(*id).and_modify(|lowest| *lowest = seq.min(*lowest)).or_insert(seq);
@@ -393,8 +407,8 @@ impl RequestPool {
     pub(crate) fn begin_view(&mut self, committed: Seq) -> Vec<Arc<HashedBatch>> {
         let left = self.slots.range(committed.next()..).map(|(_, batch)| batch.clone()).collect();
         // Requests that are still in the waiting room keep their turns.
-        let handed = self.requests.iter().filter(|(_, request)| !request.queued.is_empty());
-        for id in Vec::from_iter(handed.map(|(id, _)| *id)) {
+        let forwarded = self.requests.iter().filter(|(_, request)| !request.queued.is_empty());
+        for id in Vec::from_iter(forwarded.map(|(id, _)| *id)) {
             self.dequeue(&id, None);
             self.seat(&id);
         }
@@ -402,9 +416,9 @@ impl RequestPool {
         for id in std::mem::take(&mut self.measures.timed).into_values() {
             self.requests.entry(id).and_modify(|request| request.timed = Measured::default());
         }
-        self.requests.values_mut().for_each(|request| request.timed.pleaded = None);
-        self.measures.credit.restart(committed);
-        self.measures.pace.restart(committed);
+        self.requests.values_mut().for_each(|request| request.timed.rebroadcast = None);
+        self.measures.forward_window.restart(committed);
+        self.measures.proposal_window.restart(committed);
         left
     }
 
@@ -494,9 +508,9 @@ impl RequestPool {
     }
 
     /// The requests that this replica has handed over and the primary has not proposed, oldest first.
-    pub(crate) fn lane(&self) -> impl Iterator<Item = (&HashedTransaction, Duration)> {
+    pub(crate) fn forwarded(&self) -> impl Iterator<Item = (&HashedTransaction, Duration)> {
         let requests = self.ready.of(None).map(|id| &self.requests[id]);
-        requests.filter_map(|request| Some((&request.transaction, request.handed?.0)))
+        requests.filter_map(|request| Some((&request.transaction, request.forwarded?.0)))
     }
 
     /// The first of `requests`, until their weight reaches `most`.
@@ -514,7 +528,7 @@ impl RequestPool {
         requests.take_while(fits).collect()
     }
 
-    pub(crate) fn lane_bytes(&self) -> usize {
+    pub(crate) fn forwarded_bytes(&self) -> usize {
         self.ready.held_by(None).1
     }
 

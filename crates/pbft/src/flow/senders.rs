@@ -212,7 +212,7 @@ impl Senders {
     pub(crate) fn scale(&self, key: &PublicKey, weight: Weight) -> Weight {
         self.costs.costly.get(key).map_or(weight, |key| {
             let excess = weight.cost().saturating_mul(key.excess) / key.estimate;
-            Weight { work: weight.work + excess.min(Weight::CEILING.work), ..weight }
+            Weight { work: weight.work + excess.min(Weight::MAX_WINDOW.work), ..weight }
         })
     }
 
@@ -227,7 +227,7 @@ impl Senders {
     /// other's share, and a single flood gets little. A key that is alone has no limit but the credit.
     pub(crate) fn share(&self, key: Option<&PublicKey>) -> Weight {
         let other = self.heaviest.iter().flatten().find(|(other, _)| Some(other) != key);
-        other.map_or(Weight::CEILING, |&(_, weight)| {
+        other.map_or(Weight::MAX_WINDOW, |&(_, weight)| {
             let count = self.active.len();
             Weight { bytes: SHARED.bytes / count, work: SHARED.work / count as u64 } + weight + weight
         })
@@ -254,7 +254,7 @@ mod tests {
         assert_eq!(share_after(0, &[150, 1, 1]), (10_000 + 2 * one, true));
         assert_eq!(share_after(1, &[0, 1, 1]), (10_000 + 2 * one, false));
         assert_eq!(share_after(5, &[90, 80]), (10_000 + 160 * one, false));
-        assert_eq!(share_after(15, &[90]), (Weight::CEILING.work, false));
+        assert_eq!(share_after(15, &[90]), (Weight::MAX_WINDOW.work, false));
     }
 
     fn key(id: u8) -> PublicKey {

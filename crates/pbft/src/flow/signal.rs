@@ -23,7 +23,7 @@ impl Class {
     pub fn of(message: &Message) -> Self {
         match message {
             Message::Notice(Notice::Ping { number }) => match Signal::of(*number) {
-                Some(Signal::Fence { stream, .. }) => stream,
+                Some(Signal::Barrier { stream, .. }) => stream,
                 _ => Self::Votes,
             },
             Message::Vote(_)
@@ -55,7 +55,7 @@ const SIZE_UNIT: usize = 2_048;
 #[non_exhaustive]
 pub enum Signal {
     /// A PING on `stream`. Its PONG proves that all that was sent there before `at` was read, or lost.
-    Fence { stream: Class, at: Monotonic },
+    Barrier { stream: Class, at: Monotonic },
     /// A PONG by which a primary announces a large proposal. `view` is the lowest byte of its view.
     Coming { view: u8, seq: Seq, bytes: usize },
 }
@@ -66,8 +66,8 @@ impl Signal {
         let value = number % (1 << KIND_SHIFT);
         match number >> KIND_SHIFT {
             0 => None,
-            1 => Some(Self::Fence { stream: Class::Proposals, at: Monotonic(value) }),
-            2 => Some(Self::Fence { stream: Class::Bulk, at: Monotonic(value) }),
+            1 => Some(Self::Barrier { stream: Class::Proposals, at: Monotonic(value) }),
+            2 => Some(Self::Barrier { stream: Class::Bulk, at: Monotonic(value) }),
             _ => {
                 let [view, units, ..] = (value >> SLOT_BITS).to_le_bytes();
                 Some(Self::Coming {
@@ -87,7 +87,7 @@ impl Signal {
     /// The PING or PONG that carries this signal.
     pub fn message(self) -> Message {
         Message::Notice(match self {
-            Self::Fence { stream, at } => {
+            Self::Barrier { stream, at } => {
                 let kind = if stream == Class::Proposals { 1 } else { 2 };
                 Notice::Ping { number: kind << KIND_SHIFT | at.0 }
             }

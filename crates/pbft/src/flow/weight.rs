@@ -23,8 +23,8 @@ pub(crate) struct Weight {
 impl Weight {
     /// What may always be under way. Backups rely on this value and on the estimates above when they
     /// judge a primary (V12), so all are part of the protocol.
-    pub(crate) const FLOOR: Self = Self { bytes: 64 << 10, work: 25_000 };
-    pub(crate) const CEILING: Self = Self { bytes: 4 << 20, work: 1_000_000 };
+    pub(crate) const MIN_WINDOW: Self = Self { bytes: 64 << 10, work: 25_000 };
+    pub(crate) const MAX_WINDOW: Self = Self { bytes: 4 << 20, work: 1_000_000 };
 
     pub(crate) fn of(signed: &SignedTransaction) -> Self {
         let payload = &signed.transaction.payload;
@@ -40,7 +40,7 @@ impl Weight {
     /// The least weight of a request. If blocks have few places, a floor must still fit into one round of them.
     pub(crate) fn of_place(parameters: &Parameters) -> Self {
         let places = u64::from(parameters.block_max_transactions).saturating_mul(parameters.depth);
-        Self { bytes: 0, work: TRANSACTION_MICROS.max(Self::FLOOR.work / places.max(1)) }
+        Self { bytes: 0, work: TRANSACTION_MICROS.max(Self::MIN_WINDOW.work / places.max(1)) }
     }
 
     pub(crate) fn of_batch(batch: &Batch) -> Self {
@@ -54,14 +54,14 @@ impl Weight {
 
     /// The larger of the two shares of the floor, in units of work.
     pub(crate) fn cost(self) -> u64 {
-        self.work.max(self.bytes as u64 * Self::FLOOR.work / Self::FLOOR.bytes as u64)
+        self.work.max(self.bytes as u64 * Self::MIN_WINDOW.work / Self::MIN_WINDOW.bytes as u64)
     }
 
     /// The most batches that other requests of the same total cost can fill.
     pub(crate) fn batches(self, parameters: &Parameters) -> u64 {
         let by_count = u64::from(parameters.block_max_transactions) * Self::of_place(parameters).work;
         let by_bytes = Self { bytes: parameters.block_max_bytes as usize / 2, work: 0 }.cost();
-        self.cost().div_ceil(by_count.min(by_bytes).clamp(1, Self::FLOOR.work))
+        self.cost().div_ceil(by_count.min(by_bytes).clamp(1, Self::MIN_WINDOW.work))
     }
 
     /// By how much each measure exceeds that of `other`.
@@ -71,7 +71,7 @@ impl Weight {
 
     /// Keeps each measure between the floor and the ceiling.
     pub(crate) fn bounded(self) -> Self {
-        let (least, most) = (Self::FLOOR, Self::CEILING);
+        let (least, most) = (Self::MIN_WINDOW, Self::MAX_WINDOW);
         Self {
             bytes: self.bytes.clamp(least.bytes, most.bytes),
             work: self.work.clamp(least.work, most.work),

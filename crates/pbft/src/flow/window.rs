@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// The weight under way, by its owner `K`.
 #[derive(Clone, Debug)]
-pub(crate) struct Credit<K> {
+pub(crate) struct FlowWindow<K> {
     under_way: Weight,
     owners: BTreeMap<K, Weight>,
     /// The part of `under_way` that is in each slot.
@@ -18,7 +18,7 @@ pub(crate) struct Credit<K> {
     returned: Weight,
 }
 
-impl<K> Default for Credit<K> {
+impl<K> Default for FlowWindow<K> {
     fn default() -> Self {
         let none = Weight::default();
         Self {
@@ -31,7 +31,7 @@ impl<K> Default for Credit<K> {
     }
 }
 
-impl<K: Copy + Ord> Credit<K> {
+impl<K: Copy + Ord> FlowWindow<K> {
     pub(crate) fn under_way(&self) -> Weight {
         self.under_way
     }
@@ -47,7 +47,7 @@ impl<K: Copy + Ord> Credit<K> {
 
     /// While the weight under way is below this limit, a request of any size may join it.
     pub(crate) fn limit(&self) -> Weight {
-        (Weight::FLOOR + self.returned).bounded()
+        (Weight::MIN_WINDOW + self.returned).bounded()
     }
 
     pub(crate) fn take(&mut self, owner: K, weight: Weight) {

@@ -44,12 +44,12 @@ pub(super) struct Service {
     deadline: Option<Monotonic>,
     suspects: bool,
     /// Until when V10 and V12 rest, because a view has ended in debt.
-    respite: Option<Monotonic>,
+    grace_until: Option<Monotonic>,
 }
 
 impl Service {
     pub(super) fn begin_view(&mut self) {
-        *self = Self { respite: self.respite, ..Self::default() };
+        *self = Self { grace_until: self.grace_until, ..Self::default() };
     }
 
     fn age(&self, now: Monotonic) -> Duration {
@@ -85,8 +85,8 @@ impl Monitor {
         self.service.deadline
     }
 
-    pub(super) fn gives_respite(&self) -> bool {
-        self.service.respite.is_some()
+    pub(super) fn is_in_grace_period(&self) -> bool {
+        self.service.grace_until.is_some()
     }
 
     /// Whether the debt is half of what ends a view.
@@ -102,14 +102,14 @@ impl Monitor {
     /// quick timers would end one view after another.
     pub(crate) fn end_service(&mut self, facts: &Facts<'_>, now: Monotonic) {
         if self.is_in_debt(facts) {
-            self.service.respite = Some(now.plus(patience(&facts.config.parameters)));
+            self.service.grace_until = Some(now.plus(patience(&facts.config.parameters)));
         }
         self.service.begin_view();
     }
 
     /// How long a request must have been timed before this replica pleads with it, and how long a large one. That may
     /// wait for a large one of each member, and copies would fill the links. `None` if this replica judges no view.
-    pub(crate) fn pleads_after(&self, facts: &Facts<'_>, now: Monotonic) -> Option<Ages> {
+    pub(crate) fn rebroadcast_ages(&self, facts: &Facts<'_>, now: Monotonic) -> Option<Ages> {
         self.service.began.filter(|_| !mutant(Mutant::KeepLateRequests))?;
         let counts = if now < self.service.lost_until { [0, 0] } else { [LATE, LATE + u32::from(facts.n())] };
         let [small, large] = counts.map(|count| units(facts, count));
@@ -147,14 +147,14 @@ impl Monitor {
         pool: &mut RequestPool,
         now: Now,
     ) -> Option<bool> {
-        self.service.respite.take_if(|end| *end <= now.monotonic);
+        self.service.grace_until.take_if(|end| *end <= now.monotonic);
         let lost = pool.take_lost();
         if !facts.view.is_active() || facts.is_primary() || !facts.can_vote || facts.is_pair {
             self.service.begin_view();
             return None;
         }
         let (at, patience) = (now.monotonic, patience(&facts.config.parameters));
-        let (late, after_loss, ceiling) =
+        let (late, after_loss, most_debt) =
             (units(facts, LATE), units(facts, AFTER_LOSS), patience + units(facts, 1));
         let began = *self.service.began.get_or_insert(at);
         let late_at = |since: Monotonic| since.max(began).plus(late);
@@ -167,7 +167,7 @@ impl Monitor {
         let service = &mut self.service;
         let passed = at.since(std::mem::replace(&mut service.judged, at));
         service.debt = match service.bad {
-            Some(_) => (service.debt + passed).min(ceiling),
+            Some(_) => (service.debt + passed).min(most_debt),
             None => service.debt.saturating_sub(passed / DRAIN),
         };
         if lost.is_some_and(|since| late_at(since) <= at) && !mutant(Mutant::ForgetLostRequests) {

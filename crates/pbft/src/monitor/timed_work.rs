@@ -70,7 +70,7 @@ impl Monitor {
     /// blame while the window or this replica's execution queue is full. Nor is it during a respite (V14).
     pub(super) fn may_time_primary(&self, facts: &Facts<'_>) -> bool {
         let is_blocked = facts.window_waits() || facts.execution_is_full();
-        self.follows_primary(facts) && !is_blocked && !self.gives_respite()
+        self.follows_primary(facts) && !is_blocked && !self.is_in_grace_period()
     }
 
     /// V10: whether a full window is the only thing that blocks the pending requests. The window

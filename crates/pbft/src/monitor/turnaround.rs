@@ -205,7 +205,7 @@ impl Monitor {
         let arrival = flow.arrival_due(facts).unwrap_or(now);
         // The request may be in a proposal that was lost. V10 times that slot.
         let skips = lowest > Some(committed.next()) && flow.announced(facts) <= committed;
-        let is_busy = !flow.pool.proposed_weight().is_below(Weight::FLOOR);
+        let is_busy = !flow.pool.proposed_weight().is_below(Weight::MIN_WINDOW);
         // A block that this replica has yet to execute may make a request void, or end the epoch.
         let is_excused = is_busy || skips || open >= facts.config.parameters.depth || executed < committed;
         let (horizon, is_full) = (flow.horizon(facts), facts.window_waits());
@@ -229,34 +229,35 @@ impl Monitor {
     /// V12: counts the batches that the other members may get before the first request of the lane.
     fn watch_turn(&mut self, facts: &Facts<'_>, flow: &Flow, now: Monotonic) {
         let (owed, timeout) = (self.turnaround.owed.read(now), facts.view.timeout());
-        self.turnaround.turn = flow.pool.lane().next().filter(|_| !facts.is_primary()).map(|(request, _)| {
-            let of = (facts.view.number(), request.id());
-            let known = self.turnaround.turn.filter(|turn| turn.of == of);
-            known.filter(|turn| owed > turn.arrived).unwrap_or_else(|| {
-                let (weight, parameters) = (flow.pool.weigh(request), &facts.config.parameters);
-                let crossing = crossing_time(weight.bytes + flow.stray_bytes(), timeout);
-                let before = parameters.depth + u64::from(facts.n()) * (1 + weight.batches(parameters));
-                Turn {
-                    of,
-                    arrived: known.map_or(owed + crossing + timeout / 2, |turn| turn.arrived),
-                    last: facts.highest_proposed().max(facts.attestations.agreed).plus(before),
-                }
-            })
-        });
+        self.turnaround.turn =
+            flow.pool.forwarded().next().filter(|_| !facts.is_primary()).map(|(request, _)| {
+                let of = (facts.view.number(), request.id());
+                let known = self.turnaround.turn.filter(|turn| turn.of == of);
+                known.filter(|turn| owed > turn.arrived).unwrap_or_else(|| {
+                    let (weight, parameters) = (flow.pool.weigh(request), &facts.config.parameters);
+                    let crossing = crossing_time(weight.bytes + flow.stray_bytes(), timeout);
+                    let before = parameters.depth + u64::from(facts.n()) * (1 + weight.batches(parameters));
+                    Turn {
+                        of,
+                        arrived: known.map_or(owed + crossing + timeout / 2, |turn| turn.arrived),
+                        last: facts.highest_proposed().max(facts.attestations.agreed).plus(before),
+                    }
+                })
+            });
     }
 
     /// The reading since which the oldest request of the lane waits.
-    fn lane_since(&self, flow: &Flow) -> Option<Duration> {
-        let (_, handed) = flow.pool.lane().next()?;
-        Some(handed.max(self.turnaround.idle_from))
+    fn forwarded_since(&self, flow: &Flow) -> Option<Duration> {
+        let (_, forwarded) = flow.pool.forwarded().next()?;
+        Some(forwarded.max(self.turnaround.idle_from))
     }
 
     /// When the first work is overdue, and what this replica then suspects.
     fn first_due(&self, facts: &Facts<'_>, flow: &Flow) -> Option<(Monotonic, Suspicion)> {
         let (watches, tuning, timeout) = (&self.turnaround, &facts.config.tuning, facts.view.timeout());
         let limit = watches.limit(tuning.order_least, timeout).filter(|_| !facts.is_primary());
-        let lane = self.lane_since(flow);
-        let idle = |limit: Duration| watches.idle.reaches(lane? + limit);
+        let forwarded = self.forwarded_since(flow);
+        let idle = |limit: Duration| watches.idle.reaches(forwarded? + limit);
         let missed = watches.turn.filter(|turn| turn.last < facts.progress.executed());
         let all = [
             (
@@ -271,8 +272,9 @@ impl Monitor {
     }
 
     /// C7: whether the lane has waited so long that its requests may be lost.
-    pub(crate) fn lane_is_late(&self, facts: &Facts<'_>, flow: &Flow, now: Monotonic) -> bool {
-        self.lane_since(flow).is_some_and(|since| self.reading(now) >= since + facts.config.tuning.forward)
+    pub(crate) fn forwarded_are_late(&self, facts: &Facts<'_>, flow: &Flow, now: Monotonic) -> bool {
+        self.forwarded_since(flow)
+            .is_some_and(|since| self.reading(now) >= since + facts.config.tuning.forward)
     }
 }
 

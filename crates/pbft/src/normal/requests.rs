@@ -42,7 +42,7 @@ impl<S: Signer> Replica<S> {
                 _ if !asked.within_limits(self.config.parameters.max_transaction_bytes) => {
                     Err(Ignored::Invalid)
                 }
-                Some(member) if leads => self.flow.pool.insert_handed(request, member, now),
+                Some(member) if leads => self.flow.pool.insert_forwarded(request, member, now),
                 _ => self.flow.pool.insert(request, from, now),
             };
             verdict = taken.map_or_else(Verdict::Ignored, |()| verdict);
@@ -60,8 +60,10 @@ impl<S: Signer> Replica<S> {
     }
 
     /// C6: forwards the requests that flow control lets go.
-    pub(crate) fn hand_over(&mut self, now: Now, out: &mut Outbox) {
-        if let Some(at) = self.flow.hand_over(&facts!(self), self.monitor.reading(now.monotonic), now, out) {
+    pub(crate) fn forward_waiting(&mut self, now: Now, out: &mut Outbox) {
+        if let Some(at) =
+            self.flow.forward_waiting(&facts!(self), self.monitor.reading(now.monotonic), now, out)
+        {
             self.timers.set_no_later(Timer::Forward, at);
         }
     }
@@ -69,9 +71,14 @@ impl<S: Signer> Replica<S> {
     /// C7, V14: pleads with the requests that have waited too long.
     pub(crate) fn on_forward_timer(&mut self, now: Now, out: &mut Outbox) {
         let facts = &facts!(self);
-        self.flow.plead_again(facts, self.monitor.lane_is_late(facts, &self.flow, now.monotonic), now, out);
-        if let Some(ages) = self.monitor.pleads_after(facts, now.monotonic) {
-            self.flow.plead_with_late(facts, ages, now, out);
+        self.flow.rebroadcast_again(
+            facts,
+            self.monitor.forwarded_are_late(facts, &self.flow, now.monotonic),
+            now,
+            out,
+        );
+        if let Some(ages) = self.monitor.rebroadcast_ages(facts, now.monotonic) {
+            self.flow.rebroadcast_late(facts, ages, now, out);
         }
     }
 }

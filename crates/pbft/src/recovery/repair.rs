@@ -141,7 +141,7 @@ impl<S: Signer> Replica<S> {
             Notice::Pong { number } => {
                 match Signal::of(number) {
                     Some(Signal::Coming { view, seq, bytes }) => self.flow.announce(from, view, seq, bytes),
-                    Some(fence) => self.flow.copies().answered(from, fence, now.monotonic),
+                    Some(barrier) => self.flow.copies().answered(from, barrier, now.monotonic),
                     None => return Verdict::Ignored(Ignored::Unasked),
                 }
                 Verdict::Accepted
@@ -163,7 +163,7 @@ impl<S: Signer> Replica<S> {
         if peer == self.primary() && self.view.is_active() {
             let crossing = crossing_time(self.flow.pool.ready_weight().bytes + lost, self.view.timeout());
             self.monitor.resent(now.monotonic, crossing);
-            self.flow.resend_lane(&facts!(self), peer, now, out);
+            self.flow.forward_again(&facts!(self), peer, now, out);
         }
         if self.is_primary() && self.view.is_active() && self.can_vote() {
             self.announce_again(peer, now, out);

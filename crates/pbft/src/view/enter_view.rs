@@ -209,7 +209,7 @@ impl<S: Signer> Replica<S> {
         // The gateway of these requests may have been the old primary, so the new one takes them over.
         let (me, leads) = (self.me(), self.is_primary());
         for request in left.iter().filter(|_| leads).flat_map(|batch| batch.hashed_transactions()) {
-            let _ = self.flow.pool.insert_handed(request, me, now.monotonic);
+            let _ = self.flow.pool.insert_forwarded(request, me, now.monotonic);
         }
         out.report(Report::ViewActive { view: self.view.number(), primary: self.primary() });
         #[cfg(feature = "mutants")]

@@ -228,7 +228,7 @@ fn traffic_of(tapped: &Tapped) -> Option<Traffic> {
         Message::Vote(_) => Traffic::Votes,
         Message::ViewChange(_) | Message::NewView(_) => Traffic::ViewChanges,
         Message::Notice(Notice::Pong { number })
-            if matches!(Signal::of(*number), Some(Signal::Fence { .. })) =>
+            if matches!(Signal::of(*number), Some(Signal::Barrier { .. })) =>
         {
             Traffic::Fences
         }

@@ -50,7 +50,7 @@ impl RequestPool {
     /// so a primary cannot fill the plea with requests of its own. A large request must have been timed for `long`.
     ///
     /// Lighter requests could still crowd one out for ever. So the next key after `led` puts its first one in front.
-    pub(crate) fn plea(
+    pub(crate) fn rebroadcast(
         &self,
         committed: Seq,
         [after, long]: [Duration; 2],
@@ -59,7 +59,7 @@ impl RequestPool {
         if self.late(committed, after).next().is_none() {
             return Vec::new();
         }
-        let is_small = |request: &&Request| request.weight.bytes < Weight::FLOOR.bytes;
+        let is_small = |request: &&Request| request.weight.bytes < Weight::MIN_WINDOW.bytes;
         let waiting =
             self.room.owners().take(IN_SIGHT).flat_map(|source| self.room.of(source).take(IN_SIGHT));
         let waiting = waiting.map(|id| &*self.requests[id]).filter(|request| request.timed.key.is_none());
@@ -74,20 +74,20 @@ impl RequestPool {
             turns.insert(key(request), ticket, request.transaction.id(), request.weight);
         }
         let in_turn = std::iter::from_fn(|| turns.next(|_, _| true));
-        let floor = self.first_of(in_turn.map(|id| &self.requests[&id].transaction), Weight::FLOOR);
-        let others = floor.into_iter().filter(|one| leader.is_none_or(|leader| leader.id() != one.id()));
+        let first = self.first_of(in_turn.map(|id| &self.requests[&id].transaction), Weight::MIN_WINDOW);
+        let others = first.into_iter().filter(|one| leader.is_none_or(|leader| leader.id() != one.id()));
         leader.into_iter().chain(others).collect()
     }
 
     /// Notes the requests of a plea, if some request has been timed for `late`. A primary that sits on the credit
     /// could otherwise let one after another expire before its clock shows it late.
-    pub(crate) fn note_plea(&mut self, plea: &[TransactionId], committed: Seq, late: Duration) {
+    pub(crate) fn note_rebroadcast(&mut self, rebroadcast: &[TransactionId], committed: Seq, late: Duration) {
         if self.late(committed, late).next().is_none() {
             return;
         }
-        for id in plea {
+        for id in rebroadcast {
             if let Some(request) = self.requests.get_mut(id) {
-                request.timed.pleaded.get_or_insert(self.measures.now);
+                request.timed.rebroadcast.get_or_insert(self.measures.now);
             }
         }
     }

@@ -40,22 +40,22 @@ fn r3_a_large_proposal_goes_out_again_only_after_a_fence() {
     let mut cluster = Cluster::tuned(members(4), Parameters::default(), Tuning::default());
     cluster.deliver_all();
     cluster.request(0, sized(1, 0, 100_000));
-    let (mut copies, mut fence) = (0, None);
+    let (mut copies, mut barrier) = (0, None);
     // Nothing on the stream of proposals arrives, for now.
     let mut step = |cluster: &mut Cluster| {
         cluster.advance(Duration::from_millis(100));
         while let Some((from, to, message)) = cluster.queue.pop_front() {
             match message {
                 Message::Proposal(_) => copies += usize::from(to == id(1)),
-                Message::Notice(Notice::Ping { number }) if to == id(1) => fence = Some(number),
+                Message::Notice(Notice::Ping { number }) if to == id(1) => barrier = Some(number),
                 _ if Class::of(&message) == Class::Votes => _ = cluster.hand(from.get(), to.get(), message),
                 _ => {}
             }
         }
-        (copies, fence)
+        (copies, barrier)
     };
-    let (before, fence) = (0..15).map(|_| step(&mut cluster)).max().unwrap();
-    let _ = cluster.hand(1, 0, Message::Notice(Notice::Pong { number: fence.unwrap() }));
+    let (before, barrier) = (0..15).map(|_| step(&mut cluster)).max().unwrap();
+    let _ = cluster.hand(1, 0, Message::Notice(Notice::Pong { number: barrier.unwrap() }));
     let after = (0..5).map(|_| step(&mut cluster).0).max().unwrap();
     assert_eq!((before, after), (1, 2));
 }
