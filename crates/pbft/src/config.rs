@@ -34,8 +34,8 @@ pub struct Tuning {
     pub stall: Duration,
     /// How often a replica repeats HELLO until enough peers have answered (D6).
     pub hello: Duration,
-    /// How long a replica lets a primary without an excuse sit on a request before it pleads with all
-    /// members. The replica then repeats the plea at the same interval (C7).
+    /// How long a replica lets a primary without an excuse sit on a request before it rebroadcasts the
+    /// request to all members. The replica then repeats the rebroadcast at the same interval (C7).
     pub forward: Duration,
     /// How long a replica waits for requested blocks before it asks the next peer (T1).
     pub fetch: Duration,

@@ -3,11 +3,16 @@
 //! This part affects speed and liveness, but not safety. It reads the protocol's state through [`Facts`], and cannot
 //! sign, write the log or change a slot.
 //!
-//! - A request waits in the [`pool`] until a [`window`] has room for its [`weight`], and its key has had no more
-//!   than its share ([`senders`]). [`forwarding`] then sends it to the primary, as far as the [`uplink`] allows.
-//! - [`batching`] tells the primary when to propose, and what.
-//! - [`copies`] holds back a message that may still be on its way, and [`arrivals`] keeps the receiver from asking
-//!   for it. Both use a [`signal`]. [`responders`] lets one peer send what all of them have.
+//! - A request waits in the [`pool`] until the forward window has room for its [`weight`], and its key is
+//!   within its share ([`senders`]). [`forwarding`] then sends it to the primary, as far as the [`uplink`]
+//!   allows. If the primary does not order it, [`forwarding`] rebroadcasts it to the other members.
+//! - [`batching`] tells the primary when to propose, and what, within the proposal window.
+//! - [`copies`] holds back a message that may still be on its way, and [`arrivals`] keeps the receiver from
+//!   asking for it. Both use a [`signal`]. [`responders`] picks one peer to send what all of them have.
+//!
+//! The *forward window* and the *proposal window* are congestion windows, as in TCP ([`window`]). They limit
+//! bytes and estimated work, and are unrelated to PBFT's window of slots. Each is the *minimum window* plus
+//! the weight that has finished within the last *horizon*, which is T in clause C6.
 
 mod arrivals;
 mod batching;
@@ -34,7 +39,7 @@ use responders::Responders;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Takes messages to single peers. Flow control gets no more of an outbox.
+/// Sends messages to single peers. This is the only part of the outbox that flow control can use.
 pub trait Post {
     /// Sends `message` to the peer `to`.
     fn send(&mut self, to: ReplicaId, message: Message);

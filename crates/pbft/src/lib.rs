@@ -11,18 +11,19 @@
 //! `n = 3f + 1`. Labels such as N3, V7 and "table D" refer to `docs/internals/protocol.md`. Links to private
 //! items work in `cargo doc --document-private-items`.
 //!
-//! The top modules hold the replica's state, its inputs and outputs, and the rules for signing. The
-//! steps of the protocol are in four folders: [`normal`], [`view`], [`recovery`] and
-//! [`diagnostics`]. [`pair`] has what differs if the members are a primary and a standby.
+//! The top modules hold the replica's state, its inputs and outputs, and the rules for signing. The steps of
+//! the protocol are in four folders: [`normal`], [`view`], [`recovery`] and [`diagnostics`]. [`pair`] has
+//! what differs if the members are a primary and a standby.
 //!
-//! A review of safety may skip [`flow`], which decides how much to forward and to propose, and [`monitor`], which
-//! decides when to suspect a view. Both only read the protocol's state, and give advice.
+//! A review of safety may skip two more folders. [`flow`] decides how much to forward and to propose, and
+//! [`monitor`] decides when to suspect a view. Both read the protocol's state through
+//! [`Facts`](facts::Facts), and can neither sign, write the log nor change a slot.
 //!
 //! # The normal case
 //!
 //! 1. Upon receiving a transaction: the host checks the transaction against the executed state and
 //!    admits it. [`on_requests`](Replica::on_requests) adds it to the
-//!    [`RequestPool`](flow::pool::RequestPool). At its turn,
+//!    [`RequestPool`](flow::pool::RequestPool). When flow control allows,
 //!    [`forward_waiting`](Replica::forward_waiting) forwards it to the primary.
 //! 2. When enough requests wait at the primary: [`propose`](Replica::propose) cuts a batch and
 //!    broadcasts it with a PRE-PREPARE.
@@ -46,9 +47,9 @@
 //!
 //! 1. When a replica suspects the view: [`suspect`](Replica::suspect) tells all members in a
 //!    STATUS. A replica suspects the view if a request waits too long, or if too few members can
-//!    vote in the view. It also does so if the primary is silent, is slow or misbehaves. Whatever
-//!    those rules miss, [`judge_service`](Replica::judge_service) notices. And every view ends after
-//!    its term ([`watch_term`](Replica::watch_term)).
+//!    vote in the view. It also does so if the primary is silent, is slow or misbehaves.
+//!    [`judge_service`](Replica::judge_service) catches the bad service that those rules miss. And
+//!    every view ends after its term ([`watch_term`](Replica::watch_term)).
 //! 2. When `n − q + 1` members suspect the view or have left it, or when the primary leaves it:
 //!    [`start_view_change`](Replica::start_view_change) stops voting and broadcasts VIEW-CHANGE
 //!    with all prepared certificates above the stable checkpoint.
@@ -86,6 +87,9 @@
 //! - **What is durable before a COMMIT leaves?** The batch, the prepared certificate and the COMMIT:
 //!   see `advance_prepared` (`normal/agreement.rs`). `release` (`outbox.rs`) syncs
 //!   them.
+//! - **What does the primary propose, and when?** `next_batch` (`flow/batching.rs`).
+//! - **When is a primary too slow?** `judge_turnaround` (`monitor/turnaround.rs`) and `judge_service`
+//!   (`monitor/service.rs`).
 
 #![allow(rustdoc::private_intra_doc_links)]
 

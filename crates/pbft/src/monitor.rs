@@ -1,4 +1,4 @@
-//! The judging of primaries: when this replica should suspect its view.
+//! Watches the primary, and decides when this replica should suspect its view.
 //!
 //! This part affects liveness, but not safety: a suspicion is only advice, and any view change is safe. It reads the
 //! protocol's state through [`Facts`], and cannot sign, write the log or change a slot.

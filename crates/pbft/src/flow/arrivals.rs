@@ -8,13 +8,14 @@ use crate::flow::weight::crossing_time;
 use quorate_types::{Monotonic, ReplicaId, Seq};
 use std::collections::{BTreeMap, VecDeque};
 
-/// More proposals than arrive while a STATUS travels.
+/// How many announcements and arrivals of proposals a replica remembers. Fewer proposals than this arrive
+/// while a STATUS travels.
 const RECENT_PROPOSALS: usize = 32;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Arrivals {
-    /// The last announcements of each peer, which may overtake its NEW-VIEW: its view's lowest byte, and the
-    /// bytes for each slot.
+    /// The last announcements of each peer: the lowest byte of its view, and the bytes for each slot. Those
+    /// of backups are kept too, since a new primary's announcements may overtake its NEW-VIEW.
     announced: BTreeMap<ReplicaId, (u8, BTreeMap<Seq, usize>)>,
     /// The last announced proposal that a connection to the primary may have lost.
     lost: Seq,
@@ -133,7 +134,8 @@ impl Flow {
         self.links.arrivals.awaited = awaits.then(|| self.links.arrivals.awaited.unwrap_or(now));
         // A lost packet costs over a round trip.
         let grace = facts.config.tuning.stall + self.links.round_trip * 2;
-        // V14: a primary that plays a thin link could keep one gateway far behind, unnoticed by the others.
+        // V14: a primary that pretends to have a slow link could keep one gateway far behind, unnoticed by
+        // the others.
         let holds_up_clients =
             is_service_bad && facts.peers_have_certified(facts.progress.committed().next());
         self.links.arrivals.is_late =

@@ -7,19 +7,22 @@ use quorate_crypto::HashedTransaction;
 use quorate_types::{Monotonic, Now, Seq};
 use std::time::Duration;
 
-/// Defines light load: the primary's last batch and the next batch that it expects each have at
+/// A divisor that defines light load: the primary's last batch and the next one that it expects each have at
 /// most `gather_requests / FEW_DIVISOR` requests. Under light load, the primary does not wait for
 /// more requests. It proposes as soon as all its earlier proposals have committed (N1).
 const FEW_DIVISOR: usize = 64;
 /// A batch of at least this many bytes is no light load, however few its requests are. Clients that
 /// join their writes send few, large requests.
 const LARGE_BATCH_BYTES: usize = 64 * 1024;
-/// If fewer than `expected / STRAGGLER_DIVISOR` requests are waiting, the primary treats them as
-/// stragglers: late arrivals that are too few to justify a block of their own.
+/// If fewer than `expected / STRAGGLER_DIVISOR` requests are waiting, the primary treats them as stragglers:
+/// late arrivals that are too few to justify a block of their own. A small block costs as many votes and
+/// syncs as a large one.
 const STRAGGLER_DIVISOR: usize = 8;
-/// If the pool had this many requests at each recent block, its clients are no burst. They have only paused.
+/// If the pool had this many requests at each recent block, the load is steady. A gap then means that the
+/// clients have paused, not that a burst is over, so the primary keeps expecting as many requests.
 const STEADY_REQUESTS: usize = 32;
-/// From this round trip on, a block spends more time on the way than its fixed cost takes.
+/// From this round-trip time on, batches are smaller. A block then spends more time on the links than its
+/// fixed cost takes, so it pays to have many under way.
 const LONG_LINK: Duration = Duration::from_millis(20);
 
 /// The data from which a primary decides how long to wait for more requests before it proposes
@@ -45,8 +48,8 @@ pub(super) struct BatchTimer {
     executed: bool,
     /// The slot whose commit latency is being measured, and when it was proposed.
     timed: Option<(Seq, Monotonic)>,
-    /// The smoothed time from proposal to commit, without the travel of its three messages. Larger blocks
-    /// save work, but no distance.
+    /// The smoothed time from proposal to commit, without the travel time of PRE-PREPARE, PREPARE and COMMIT.
+    /// Collecting a larger batch saves work, but does not shorten that travel.
     commit_time: Duration,
 }
 
@@ -123,20 +126,22 @@ impl Flow {
         self.pool.cut_batch(facts.next_proposal, self.full_batch(facts), most)
     }
 
-    /// N1: two fifths of the pace, so that one batch crosses the links while the members vote on another. Two halves
-    /// would together raise the pace until each took all of T. On long links it is a twelfth, so that the members work
-    /// on some batches while others travel.
+    /// N1: the weight at which a batch is full. This is a part of the proposal window, or the room that is
+    /// left in it if that is less, but at least the minimum window.
+    ///
+    /// On short links the part is 40%, so that one batch crosses the links while the members vote on another.
+    /// With 50%, the two batches would keep enlarging the proposal window until each took a whole horizon. On
+    /// long links the part is 8%, so that the members work on some batches while others travel.
     fn full_batch(&self, facts: &Facts<'_>) -> Weight {
         let percent = if self.links.round_trip < LONG_LINK { 40 } else { 8 };
-        let proposal_window = &self.pool.measures.proposal_window;
-        let part = proposal_window.limit().percent(percent);
-        let mut full =
-            part.above((proposal_window.under_way() + part).above(proposal_window.limit())).bounded();
+        let window = &self.pool.measures.proposal_window;
+        let part = window.limit().percent(percent);
+        let mut full = part.above((window.under_way() + part).above(window.limit())).bounded();
         full.bytes = full.bytes.min(facts.config.parameters.block_max_bytes as usize);
         full
     }
 
-    /// N1: whether requests wait, and the links and the execution keep up with the earlier proposals.
+    /// N1: whether requests wait, and the proposal window has room.
     fn has_more_to_propose(&self) -> bool {
         let proposal_window = &self.pool.measures.proposal_window;
         self.pool.has_ready() && proposal_window.under_way().is_below(proposal_window.limit())

@@ -1,7 +1,8 @@
 //! Holds back a second copy of a large message while the first may still be on its way (R3).
 //!
 //! Timers cannot tell a slow link from a lost message, and each needless copy slows the link further.
-//! QUIC does not say what has arrived. So the sender asks the peer, with a [`Signal::Barrier`].
+//! QUIC does not say what has arrived. So the sender asks the peer with a *barrier*
+//! ([`Signal::Barrier`]): a PING behind the message, on the same stream.
 
 use super::Post;
 use crate::flow::signal::{Class, Signal};
@@ -13,23 +14,29 @@ use quorate_types::{
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A smaller message costs little more than the fence that would save it.
+/// The size in bytes from which a message is held back. A smaller one costs little more than the barrier that
+/// would save it.
 pub(crate) const LARGE_BYTES: usize = 2_048;
-/// The assumed size of a statement, a header or one signature of a certificate. A replica uses this
+/// The assumed size in bytes of a statement, a header or one signature of a certificate. A replica uses this
 /// size to limit how many bytes it resends to a peer (`repair_bytes`).
 pub(crate) const STATEMENT_BYTES: usize = 256;
-/// While a fence has no answer.
+/// The least time between barriers on a stream while the last one has no answer. It or its answer may be
+/// lost, so it must be repeated.
 const BARRIER_INTERVAL: Duration = Duration::from_millis(100);
-/// After a copy has arrived, the peer gets this long to verify it. The time doubles with each further copy.
+/// After a copy has arrived, the peer gets this long to verify it before it is sent another. The time doubles
+/// with each further copy.
 const FIRST_GAP: Duration = Duration::from_millis(150);
+/// How often [`FIRST_GAP`] can double. So a peer that still lacks the message waits at most 2.4 s for the
+/// next copy.
 const MAX_DOUBLINGS: u32 = 4;
-/// For each peer. Beyond this number, the older half of the notes goes.
+/// How many sent messages a replica remembers for each peer, which bounds the memory. At this number, it
+/// forgets the older half.
 const MAX_NOTES: usize = 512;
 
 /// What a large message carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Item {
-    /// A lane that begins with this request.
+    /// A list of forwarded requests that begins with this one.
     Requests(TransactionId),
     /// A batch, alone or in a proposal. Its time and first signature tell it apart without hashing.
     Batch(LedgerTime, Option<Signature>),
@@ -68,7 +75,7 @@ impl Item {
 struct Note {
     stream: Class,
     sent: Monotonic,
-    /// When a fence proved that the last copy is off the link.
+    /// When a barrier proved that the last copy is off the link.
     arrived: Option<Monotonic>,
     repeats: u32,
 }
@@ -76,10 +83,10 @@ struct Note {
 #[derive(Clone, Debug, Default)]
 struct Link {
     notes: BTreeMap<Item, Note>,
-    /// For each stream, the times of the last fence that was sent, and of the last that was answered.
+    /// For each stream, the times of the last barrier that was sent, and of the last that was answered.
     asked: [Option<Monotonic>; 3],
     answered: [Option<Monotonic>; 3],
-    /// When the peer was last sent requests. Handovers get no notes of their own.
+    /// When the peer was last sent requests. Requests that are forwarded for the first time get no note.
     forwarded: Option<Monotonic>,
 }
 
@@ -126,7 +133,8 @@ impl Link {
 pub struct Copies(BTreeMap<ReplicaId, Link>);
 
 impl Copies {
-    /// Whether to send `message` to `to`. If not, `out` may get a fence, after which a later call allows it.
+    /// Whether to send `message` to `to`. If not, `out` may get a barrier, whose answer lets a later call
+    /// allow it.
     pub fn admits(&mut self, to: ReplicaId, message: &Message, now: Monotonic, out: &mut impl Post) -> bool {
         let Some((item, LARGE_BYTES..)) = Item::of(message) else { return true };
         self.0.entry(to).or_default().allows(to, (item, Class::of(message)), now, out)
@@ -145,7 +153,8 @@ impl Copies {
             return true;
         }
         let link = self.0.entry(to).or_default();
-        // These may overlap with any earlier requests. Pleas would otherwise pile up on a thin link.
+        // These requests may overlap with any that were sent earlier, so wait until those have arrived.
+        // Otherwise rebroadcasts would pile up on a slow link.
         let is_on_link = |sent: &Monotonic| link.answered[Class::Proposals as usize] <= Some(*sent);
         if let Some(sent) = link.forwarded.filter(|sent| is_on_link(sent) && !link.notes.contains_key(&item))
         {
@@ -168,7 +177,7 @@ impl Copies {
         self.0.entry(to).or_default().forwarded = Some(now);
     }
 
-    /// Forgets what was handed to earlier primaries, which have dropped it.
+    /// Forgets what was forwarded to earlier primaries, which have dropped it.
     pub(crate) fn begin_view(&mut self) {
         self.0.values_mut().for_each(|link| link.forwarded = None);
     }
@@ -189,7 +198,7 @@ impl Copies {
         arrived
     }
 
-    /// Takes the answer of `peer` to a fence.
+    /// Takes the answer of `peer` to a barrier.
     pub fn answered(&mut self, peer: ReplicaId, signal: Signal, now: Monotonic) {
         let (Signal::Barrier { stream, at }, Some(link)) = (signal, self.0.get_mut(&peer)) else { return };
         if link.answered[stream as usize] < Some(at) && Some(at) <= link.asked[stream as usize] {

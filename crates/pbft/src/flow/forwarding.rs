@@ -1,5 +1,8 @@
-//! How a replica hands requests over to the primary, as fast as the ledger finishes them (C6), and how it
-//! pleads with the other members if the primary does not order them (C7).
+//! How a replica forwards requests to the primary, as fast as the ledger finishes them (C6), and how it
+//! rebroadcasts them to the other members if the primary does not order them (C7).
+//!
+//! A request counts as *forwarded* from when it leaves the waiting room until it has a proposal. The
+//! primary's own requests pass the same limits, but need no message.
 
 use super::{Flow, Links, Post};
 use crate::facts::Facts;
@@ -15,12 +18,15 @@ use quorate_types::{
 use std::cell::Cell;
 use std::time::Duration;
 
-/// A request is under way for two and a half round trips. A credit of four fills a link.
+/// The shortest horizon, in round trips. A request is under way for two and a half, so a forward window that
+/// holds the requests of four keeps a link full.
 const ROUND_TRIPS: u32 = 4;
-/// A busy client sends its next request within this time after the last was executed.
+/// How long a key in debt keeps waiting after another key was served. A busy client sends its next request
+/// within this time after its last one was executed.
 const RETURN_TIME: Duration = Duration::from_millis(30);
 
-/// A FORWARD of several requests has at most this size, since the first waits until the last has arrived.
+/// The largest FORWARD with several requests, in bytes. It is small because the receiver can use the first
+/// request only when the whole message has arrived.
 const FORWARD_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Debug, Default)]
@@ -29,9 +35,9 @@ pub(super) struct Forwarder {
     /// An executed block that no quorum has attested, and when this replica noticed it.
     unproven: Option<(Seq, Monotonic)>,
     uplink: Uplink,
-    /// Whether this replica has pleaded since it began to doubt the primary.
-    rebroadcast: bool,
-    /// The key that led the last plea of V14.
+    /// Whether this replica doubts the primary or has left the view, and has begun to rebroadcast (C7).
+    is_rebroadcasting: bool,
+    /// The key whose request came first in the last rebroadcast of late requests (V14).
     led: Option<PublicKey>,
 }
 
@@ -41,33 +47,38 @@ impl Forwarder {
     }
 }
 
-/// V14: how long a request must have been timed before this replica pleads with it.
+/// V14: how long a small and a large request must have been timed before this replica rebroadcasts it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ages {
     pub(crate) small: Duration,
     pub(crate) large: Duration,
-    /// From when it counts as late.
+    /// The age at which a request counts as late.
     pub(crate) late: Duration,
 }
 
 impl Flow {
-    /// C6: how long finished weight raises a credit.
+    /// C6: the horizon T, for which finished weight enlarges a window.
     pub(crate) fn horizon(&self, facts: &Facts<'_>) -> Duration {
         (facts.config.parameters.view_timeout() / 2).max(self.links.round_trip * ROUND_TRIPS)
     }
 
-    /// C6: frees the credit of the blocks that a quorum has executed, even if this replica has not.
+    /// C6: frees the part of the forward and proposal windows that finished blocks hold. A block is finished
+    /// once a quorum has executed it, even if this replica has not.
     fn free_windows(&mut self, facts: &Facts<'_>, now: Monotonic) {
         let done = facts.done();
         let (horizon, executed, leads) = (self.horizon(facts), facts.progress.executed(), facts.is_primary());
         let measures = &mut *self.pool.measures;
-        // A large request would make room for two, and each member's second would wait for all the others' twice.
+        // While requests take over two horizons, free their weight without enlarging the forward window.
+        // Otherwise each finished large request would let two new ones in. The primary serves the members in
+        // turn, so the second would wait for two large requests of every other member.
         if measures.last_wait > 2 * horizon {
             measures.forward_window.cancel_through(done);
         }
         measures.forward_window.finish(done, now, horizon);
         measures.proposal_window.finish(done, now, horizon);
-        // Some blocks are proven only by a later one (M8, K4), so they must not hold the credit for ever.
+        // Some blocks never get a quorum of ATTESTs, and only a later block proves them (M8, K4). Full
+        // windows could prevent that later block. So a block's weight is also freed one view timeout after
+        // this replica has executed it.
         let (unproven, timeout) =
             (&mut self.links.forwarder.unproven, facts.config.parameters.view_timeout());
         if let Some((seq, _)) = unproven.take_if(|(seq, since)| *seq <= done || now.since(*since) >= timeout)
@@ -80,6 +91,7 @@ impl Flow {
         *unproven = unproven.or((executed > done).then_some((executed, now)));
     }
 
+    /// Frees the bytes on the uplink that the primary has confirmed, and sends a barrier if one is due.
     fn confirm_forwards(&mut self, facts: &Facts<'_>, now: Monotonic, out: &mut impl Post) {
         let (primary, times) =
             (facts.primary(), (self.horizon(facts), facts.config.parameters.view_timeout()));
@@ -87,13 +99,14 @@ impl Flow {
         forwarder.uplink.confirm(now, times, |since| copies.forwards_arrived(primary, since, now, out));
     }
 
-    /// C6: the bytes that have left the lane, but may still delay it on the link to the primary.
+    /// C6: the bytes of requests that no longer wait for a proposal, but may still be on the link to the
+    /// primary. They delay the requests that were forwarded after them.
     pub(crate) fn stray_bytes(&self) -> usize {
         self.links.forwarder.uplink.beside(self.pool.forwarded_bytes())
     }
 
-    /// C6: the weight that fills the links. A key may have that under way on top of its share. More would form
-    /// a queue, in which the others wait.
+    /// C6: the weight that finishes in [`ROUND_TRIPS`] round trips, which is enough to keep the links full. A
+    /// key may have that under way on top of its share. More would form a queue, and delay other keys.
     fn on_the_links(&self, facts: &Facts<'_>) -> Weight {
         let travel = self.links.round_trip * ROUND_TRIPS;
         let percent = 100 * travel.as_micros() / self.horizon(facts).as_micros().max(1);
@@ -128,8 +141,9 @@ impl Flow {
         self.pool.release(seq, consumed);
     }
 
-    /// C6: hands over the requests for which there is credit. Runs after every input. `reading` is that of the
-    /// monitor's stopwatch. Returns when a key's wait ends.
+    /// C6: forwards waiting requests while the forward window has room. Runs after every input. `reading` is
+    /// the time on the monitor's stopwatch, from which V12 times them. Returns when to call again for a key
+    /// that is held back.
     pub(crate) fn forward_waiting(
         &mut self,
         facts: &Facts<'_>,
@@ -151,7 +165,8 @@ impl Flow {
             first_rested.set(first_rested.get().into_iter().chain(until).min());
             until.is_some()
         };
-        // A plea neither rests nor is scaled, since it must get the primary timed (C7).
+        // A peer's rebroadcast requests are neither delayed nor scaled by their key's costs. This replica
+        // must forward them in order to time the primary (C7).
         let scale = |source: &Source, weight: Weight| match source {
             Source::Client(key) => senders.scale(key, weight),
             Source::Rebroadcast(..) => weight,
@@ -182,7 +197,8 @@ impl Flow {
         pause.into_iter().chain(first_rested.get()).min()
     }
 
-    /// C7: pleads as soon as this replica `doubts` the primary or has left the view, and has requests.
+    /// C7: begins to rebroadcast as soon as this replica `doubts` the primary or has left the view, if it has
+    /// forwarded requests.
     pub(crate) fn rebroadcast_in_doubt(
         &mut self,
         facts: &Facts<'_>,
@@ -191,12 +207,13 @@ impl Flow {
         out: &mut impl Post,
     ) {
         let rebroadcasts = (!facts.view.is_active() || doubts) && self.pool.has_ready();
-        if !std::mem::replace(&mut self.links.forwarder.rebroadcast, rebroadcasts) && rebroadcasts {
+        if !std::mem::replace(&mut self.links.forwarder.is_rebroadcasting, rebroadcasts) && rebroadcasts {
             self.rebroadcast(facts, now, out);
         }
     }
 
-    /// C7: repeats a plea, or begins one if the lane `is_late`, before this replica suspects the primary.
+    /// C7: repeats the rebroadcast. If a forwarded request `is_late`, rebroadcasts even though this replica
+    /// does not suspect the primary yet.
     pub(crate) fn rebroadcast_again(
         &mut self,
         facts: &Facts<'_>,
@@ -204,13 +221,13 @@ impl Flow {
         now: Now,
         out: &mut impl Post,
     ) {
-        if self.links.forwarder.rebroadcast || is_late {
+        if self.links.forwarder.is_rebroadcasting || is_late {
             self.rebroadcast(facts, now, out);
         }
     }
 
-    /// C7: sends the lane to the primary again, and its first floor to all other members. They then time
-    /// these requests too.
+    /// C7: sends the forwarded requests to the primary again, and the oldest of them to all other members.
+    /// Those members then time these requests too.
     fn rebroadcast(&mut self, facts: &Facts<'_>, now: Now, out: &mut impl Post) {
         let me = facts.config.me;
         for peer in ReplicaId::all(facts.n()).filter(|peer| *peer != me) {
@@ -218,29 +235,25 @@ impl Flow {
         }
     }
 
-    /// V14: pleads with the other backups while a request is late, proposed or not.
+    /// V14: rebroadcasts to the other backups while a request is late, even if it has a proposal.
     pub(crate) fn rebroadcast_late(&mut self, facts: &Facts<'_>, ages: Ages, now: Now, out: &mut impl Post) {
         let (past, committed, now) = (facts.surely_past(now), facts.progress.committed(), now.monotonic);
         self.pool.remove_late_expired(committed, ages.small, past);
-        let (rebroadcast, spared) = (
-            self.pool.rebroadcast(committed, [ages.small, ages.large], self.links.forwarder.led),
-            [facts.config.me, facts.primary()],
-        );
+        let requests =
+            self.pool.select_rebroadcast(committed, [ages.small, ages.large], self.links.forwarder.led);
+        let spared = [facts.config.me, facts.primary()];
         for peer in ReplicaId::all(facts.n()).filter(|peer| !spared.contains(peer)) {
-            if self.links.copies.allows(peer, &rebroadcast, now, out) {
-                self.links.forwarder.led = rebroadcast.first().map(|first| first.signed().transaction.sender);
-                self.forward(
-                    facts,
-                    peer,
-                    rebroadcast.iter().map(|request| request.signed().clone()).collect(),
-                    out,
-                );
+            if self.links.copies.allows(peer, &requests, now, out) {
+                self.links.forwarder.led = requests.first().map(|first| first.signed().transaction.sender);
+                self.forward(facts, peer, requests.iter().map(|one| one.signed().clone()).collect(), out);
             }
         }
-        let rebroadcast = Vec::from_iter(rebroadcast.into_iter().map(HashedTransaction::id));
-        self.pool.note_rebroadcast(&rebroadcast, committed, ages.late);
+        let ids = Vec::from_iter(requests.into_iter().map(HashedTransaction::id));
+        self.pool.note_rebroadcast(&ids, committed, ages.late);
     }
 
+    /// Sends the oldest forwarded requests to `to`, unless a copy may still be on its way (R3). An active
+    /// primary gets up to a maximum window of them, and any other member a minimum window.
     pub(crate) fn forward_again(&mut self, facts: &Facts<'_>, to: ReplicaId, now: Now, out: &mut impl Post) {
         let most = if to == facts.primary() && facts.view.is_active() {
             Weight::MAX_WINDOW

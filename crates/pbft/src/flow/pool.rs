@@ -1,12 +1,14 @@
 //! The requests that wait at this replica for execution (C2).
 //!
 //! ```text
-//! clients, pleas --> waiting room --credit--> lane --> slot --> executed
-//!                                              |
-//!                        at the primary: a queue for each member
+//! clients, rebroadcasts --> waiting room --forward window--> forwarded --> slot --> executed
+//!                                                                |
+//!                                            at the primary: a queue for each member
 //! ```
 //!
-//! No timer runs for the waiting room. The primary owes a member only what has left it.
+//! No timer runs for the waiting room: a member blames the primary only for requests that have left it. A
+//! request is *own* if it came to this replica from a client or in a rebroadcast. The replica must then see
+//! it through to an outcome.
 
 mod fair_queue;
 mod late;
@@ -29,31 +31,35 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Source {
     Client(PublicKey),
-    /// A peer that pleads because the primary does not order the requests of this key, or of any further keys.
+    /// A peer that rebroadcasts requests of this key, because the primary does not order them. `None` stands
+    /// for all its keys beyond [`KEYS_PER_PEER`].
     Rebroadcast(ReplicaId, Option<PublicKey>),
 }
 
-/// This many keys of a peer's pleas get a turn each. The others share one, so a faulty peer counts as a few clients.
+/// How many keys in a peer's rebroadcasts get a queue of their own. The others share one, so a faulty peer
+/// counts as only a few clients.
 const KEYS_PER_PEER: usize = 8;
 
-/// The waiting room gets half of the pool, and the members' queues the rest. Pleas may use this much more, so that
-/// clients who fill the room cannot keep them out.
+/// The bytes by which rebroadcast requests may exceed the size of the waiting room, so that clients who fill
+/// the room cannot keep them out. The room gets half of the pool, and the members' queues get the other half
+/// less this reserve.
 const REBROADCAST_RESERVE: usize = 4 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Request {
     transaction: HashedTransaction,
     weight: Weight,
-    /// The credit that the request took at its last handover.
-    forward_window: Weight,
+    /// How much of the forward window the request took when it was last forwarded.
+    charge: Weight,
     /// When the request entered its present queue.
     since: Monotonic,
-    /// If this replica answers for the request: its source, and its ticket for the waiting room.
+    /// For an own request: its source, and its ticket for the waiting room.
     own: Option<(Source, u64)>,
-    /// If the request is in the lane: the monitor's stopwatch at its handover.
+    /// While the request is forwarded and has no proposal: the reading of the monitor's stopwatch from which
+    /// it is timed.
     forwarded: Option<Measured<Duration>>,
     timed: Measured<Timed>,
-    /// The request's places in `RequestPool::ready`. Several members may hand over one request, and each
+    /// The request's places in `RequestPool::ready`. Several members may forward the same request, and each
     /// times it.
     queued: Vec<(Option<ReplicaId>, u64)>,
 }
@@ -63,26 +69,26 @@ struct Request {
 struct Timed {
     /// Its key in `Measures::timed`: when it left the waiting room, and a number for its order.
     key: Option<(Monotonic, u64)>,
-    /// When it first was in a plea beside a late request.
-    rebroadcast: Option<Monotonic>,
-    /// The slot with which its credit comes back.
+    /// When it was first rebroadcast while some request was late.
+    rebroadcast_at: Option<Monotonic>,
+    /// The slot whose block frees its part of the forward window.
     slot: Option<Seq>,
 }
 
 /// The part of the pool that depends on measured times.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Measures {
-    /// Limits the lane.
+    /// Limits the own requests that this replica has forwarded, until their blocks finish.
     pub(super) forward_window: FlowWindow<Source>,
     /// Limits the primary's proposals. A backup counts them too, to know when the primary may pause.
     pub(super) proposal_window: FlowWindow<()>,
     /// The own requests that the last input removed without an outcome.
     pub(super) dropped: Vec<HashedTransaction>,
-    /// Since when the oldest of them was timed, or pleaded with.
+    /// Since when the oldest of them was timed, or rebroadcast.
     pub(super) lost: Option<Monotonic>,
     /// How long the last executed request was under way.
     pub(super) last_wait: Duration,
-    /// V14: the own requests that have left the waiting room, by a handover or a proposal, and are not done.
+    /// V14: the own requests that were forwarded or proposed, and are not done.
     timed: BTreeMap<(Monotonic, u64), TransactionId>,
     /// When each slot last got its batch. For a committed slot, that is when it was committed.
     assigned: BTreeMap<Seq, Monotonic>,
@@ -105,11 +111,11 @@ impl Measures {
         self.timed.remove(&key).map(|_| key.0)
     }
 
-    /// Frees the credit that `request` has in a slot above `kept`. The primary may never reach that slot, and
-    /// without the request nothing would time it.
+    /// Frees the part of the forward window that `request` holds in a slot above `kept`. The primary may
+    /// never commit that slot, and once the request is gone, no timer would notice.
     fn recall(&mut self, request: &mut Request, kept: Seq) {
         if let (Some((source, _)), Some(seq)) = (request.own, request.timed.slot.take_if(|seq| *seq > kept)) {
-            self.forward_window.cancel_in(seq, source, request.forward_window);
+            self.forward_window.cancel_in(seq, source, request.charge);
         }
     }
 }
@@ -122,7 +128,7 @@ pub(crate) struct RequestPool {
     /// The requests that are in no slot.
     by_expiry: BTreeSet<(LedgerTime, TransactionId)>,
     room: FairQueue<Source>,
-    /// What each member has handed over. `None` is this replica's lane, the only queue at a backup.
+    /// What each member has forwarded. `None` is this replica's own queue, which is the only one at a backup.
     ready: FairQueue<Option<ReplicaId>>,
     /// The accepted or committed batches that are not executed, and the lowest slot of each of their requests.
     slots: BTreeMap<Seq, Arc<HashedBatch>>,
@@ -170,7 +176,7 @@ impl RequestPool {
         self.place + Weight::of(transaction.signed()).above(self.place)
     }
 
-    /// The queue for a request of `key` with which `peer` pleads.
+    /// The queue for a request of `key` that `peer` has rebroadcast.
     fn rebroadcast_source(&self, peer: ReplicaId, key: PublicKey) -> Source {
         let of = |key| Source::Rebroadcast(peer, Some(key));
         let others = self.room.owners_in(of(PublicKey([0; 32]))..=of(PublicKey([u8::MAX; 32])));
@@ -178,8 +184,8 @@ impl RequestPool {
         Source::Rebroadcast(peer, has_turn.then_some(key))
     }
 
-    /// Makes `transaction` this replica's own. It comes from a client, or in the plea of the peer `from`. Only one own
-    /// request may have a nonce, since all others would be void.
+    /// Makes `transaction` an own request. It comes from a client, or in a rebroadcast of the peer `from`.
+    /// Only one own request may have a given nonce, since all others would be void.
     pub(crate) fn insert(
         &mut self,
         transaction: HashedTransaction,
@@ -215,7 +221,7 @@ impl RequestPool {
         Ok(())
     }
 
-    /// Queues a request that `member` has handed over to this primary.
+    /// Queues a request that `member` has forwarded to this primary.
     pub(crate) fn insert_forwarded(
         &mut self,
         transaction: HashedTransaction,
@@ -259,12 +265,12 @@ impl RequestPool {
     fn keep(&mut self, transaction: HashedTransaction, weight: Weight, since: Monotonic) -> &mut Request {
         let id = transaction.id();
         self.by_nonce.insert((transaction.signed().transaction.nonce(), id));
-        let (forward_window, timed, queued) = (weight, Measured::default(), Vec::new());
+        let (charge, timed, queued) = (weight, Measured::default(), Vec::new());
         let new = || {
             Box::new(Request {
                 transaction,
                 weight,
-                forward_window,
+                charge,
                 since,
                 own: None,
                 forwarded: None,
@@ -284,9 +290,10 @@ impl RequestPool {
         true
     }
 
-    /// C6: moves the next request from the waiting room into the lane, if the credit is open. A source may
-    /// have no more under way than `share` says, and `scale` turns its estimates into credit. `reading` gets the
-    /// bytes of the lane with this request.
+    /// C6: takes the next request from the waiting room and marks it as forwarded, if the forward window has
+    /// room. A source may have no more under way than `share` says. `scale` turns a request's estimated
+    /// weight into the part of that window which it takes. `reading` gets the bytes of all forwarded
+    /// requests, including this one, and returns the stopwatch reading from which to time it.
     pub(crate) fn forward_next(
         &mut self,
         now: Monotonic,
@@ -308,13 +315,14 @@ impl RequestPool {
         request.queued.push((None, self.tickets));
         (request.since, request.forwarded) = (now, Some(Measured(reading(self.ready.held_by(None).1))));
         let (source, _) = request.own?;
-        request.forward_window = scale(&source, request.weight);
-        forward_window.take(source, request.forward_window);
+        request.charge = scale(&source, request.weight);
+        forward_window.take(source, request.charge);
         self.measures.start_timing(request);
         Some(&request.transaction)
     }
 
-    /// Takes a request out of all queues, because `slot` has it, or because no slot will. Keeps only an own one.
+    /// Takes a request out of all queues, because `slot` has it, or because no slot will. An own request
+    /// stays in the pool, and any other is forgotten.
     fn dequeue(&mut self, id: &TransactionId, slot: Option<Seq>) {
         let Some(request) = self.requests.get_mut(id) else { return };
         self.by_expiry.remove(&(request.transaction.signed().transaction.valid_until, *id));
@@ -329,16 +337,14 @@ impl RequestPool {
             (Some((source, ticket)), None, _) => self.room.remove(source, ticket),
             (Some((source, _)), Some(_), Some(seq)) => {
                 self.measures.recall(request, Seq::ZERO);
-                self.measures.forward_window.place(seq, source, request.forward_window);
+                self.measures.forward_window.place(seq, source, request.charge);
                 request.timed.slot = Some(seq);
             }
-            (Some((source, _)), Some(_), None) => {
-                self.measures.forward_window.cancel(source, request.forward_window)
-            }
+            (Some((source, _)), Some(_), None) => self.measures.forward_window.cancel(source, request.charge),
         }
     }
 
-    /// The request's credit stays under way if it is in a slot up to `kept`.
+    /// Removes a request. It keeps its part of the forward window if it is in a slot up to `kept`.
     fn forget(&mut self, id: &TransactionId, kept: Seq) -> Option<HashedTransaction> {
         let mut request = self.requests.remove(id)?;
         self.measures.recall(&mut request, kept);
@@ -352,7 +358,7 @@ impl RequestPool {
         if let Some(request) = self.requests.get_mut(id) {
             let timed = self.measures.stop_timing(request);
             self.measures.lost =
-                [self.measures.lost, timed, request.timed.rebroadcast].into_iter().flatten().min();
+                [self.measures.lost, timed, request.timed.rebroadcast_at].into_iter().flatten().min();
         }
         self.dequeue(id, None);
         let own = self.forget(id, kept);
@@ -416,7 +422,7 @@ impl RequestPool {
         for id in std::mem::take(&mut self.measures.timed).into_values() {
             self.requests.entry(id).and_modify(|request| request.timed = Measured::default());
         }
-        self.requests.values_mut().for_each(|request| request.timed.rebroadcast = None);
+        self.requests.values_mut().for_each(|request| request.timed.rebroadcast_at = None);
         self.measures.forward_window.restart(committed);
         self.measures.proposal_window.restart(committed);
         left
@@ -507,7 +513,7 @@ impl RequestPool {
         self.by_nonce.iter().map(|(nonce, _)| &nonce.sender)
     }
 
-    /// The requests that this replica has handed over and the primary has not proposed, oldest first.
+    /// The requests that this replica has forwarded and the primary has not proposed, oldest first.
     pub(crate) fn forwarded(&self) -> impl Iterator<Item = (&HashedTransaction, Duration)> {
         let requests = self.ready.of(None).map(|id| &self.requests[id]);
         requests.filter_map(|request| Some((&request.transaction, request.forwarded?.0)))
@@ -532,7 +538,7 @@ impl RequestPool {
         self.ready.held_by(None).1
     }
 
-    /// When the oldest request that waits for a proposal was handed over.
+    /// When the oldest request that waits for a proposal was forwarded.
     pub(crate) fn oldest_ready(&self) -> Option<Monotonic> {
         self.ready.firsts().map(|id| self.requests[id].since).min()
     }
@@ -541,7 +547,7 @@ impl RequestPool {
         self.ready.len() > 0
     }
 
-    /// The number of requests that were handed over and wait for a proposal.
+    /// The number of requests that were forwarded and wait for a proposal.
     pub(crate) fn count_ready(&self) -> usize {
         self.ready.len()
     }

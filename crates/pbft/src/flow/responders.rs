@@ -9,8 +9,8 @@ use quorate_types::{Monotonic, ReplicaId, Seq, View};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Once the peers before it have failed an asker, a replica answers at once for this long. Otherwise faulty
-/// peers could delay every slot.
+/// Once the peers before it in the line have failed an asker, a replica answers that asker at once for this
+/// long. Otherwise faulty peers could delay every slot.
 const STAND_IN: Duration = Duration::from_secs(8);
 
 /// Something that a STATUS lacks. Each has its own clock, so a peer gains nothing by sending only a part.
@@ -99,7 +99,8 @@ impl Flow {
 }
 
 /// How many peers answer `asker` before `me`. The line begins with the member after the asker, which spreads the
-/// work. The primary is last: its uplink sets the ledger's pace, and a faulty one may have caused the lack.
+/// work. The primary is last: its uplink limits the ledger's throughput, and a faulty one may have
+/// caused the lack.
 fn place(me: ReplicaId, asker: ReplicaId, primary: ReplicaId, n: u16) -> u32 {
     let rank = |member: ReplicaId| (member == primary, member < asker, member);
     ReplicaId::all(n).filter(|peer| *peer != asker && rank(*peer) < rank(me)).map(|_| 1).sum()

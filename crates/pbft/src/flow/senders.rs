@@ -1,7 +1,8 @@
 //! The keys whose requests were executed lately, and how much one may have under way beside the others (C6).
 //!
-//! A request can cost far more than its estimate, and nothing interrupts it. So turns alone would let every light
-//! write wait for a costly one. A costly key therefore also rests, and leaves the execution idle for the others.
+//! A request can cost far more than its estimate, and nothing interrupts its execution. With fair queueing
+//! alone, every light write would wait for a costly one. So a costly key also *rests*: its requests are not
+//! forwarded for a while, which leaves the execution idle for the other keys.
 
 use crate::flow::weight::Weight;
 use quorate_types::{Monotonic, PublicKey, SignedTransaction};
@@ -9,26 +10,35 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What the active keys divide among themselves.
+/// The weight that the active keys divide equally: 512 KiB, and 30 ms of execution. It is far below the
+/// maximum window, so that one key's flood forms no long queue ahead of the others.
 const SHARED: Weight = Weight { bytes: 512 << 10, work: 30_000 };
 
-/// A request may cost this many times its estimate. What it costs beyond that is its *excess*.
+/// A request may cost this many times its estimate, since estimates are rough. What it costs beyond that is
+/// its *excess*.
 const TOLERANCE: u64 = 2;
-/// Beside a lighter key, all excess together gets one part in this many of the time.
+/// A divisor: beside a lighter key, the excess of all keys together gets a fifth of the time. Most light
+/// writes then meet no costly request.
 const PARTS: u64 = 5;
-/// A key is lighter if its excess is below another's by this factor.
+/// A key is *lighter* than another if its excess is smaller by more than this factor. So keys with similar
+/// costs do not make each other rest.
 const LIGHTER: u64 = 8;
-/// How long a lighter key makes others rest after its last request. Nodes report a stall after 5 s.
+/// How long a lighter key makes others rest after its last request. This is below the 5 s after which nodes
+/// report a stall.
 const REGARD: Duration = Duration::from_secs(3);
 /// A key rests only for what it owes beyond this time, so that an occasional excess delays nothing.
 const ALLOWANCE: Duration = Duration::from_millis(125);
+/// The most time that a key can owe, which bounds how long one rest delays its requests.
 const LONGEST_REST: Duration = Duration::from_secs(10);
-/// How long an excess is remembered, and for how many keys.
+/// How long an excess is remembered, so that a key cannot shed it by a short pause.
 const MEMORY: Duration = Duration::from_secs(60);
+/// For how many keys an excess is remembered, which bounds the memory.
 const COSTLY_KEYS: usize = 1_024;
-/// What syncs and threads may add to any block. It says nothing about the speed of execution.
+/// The microseconds that syncs and threads may add to any block. They say nothing about the speed of
+/// execution, so no key is charged for them.
 const OVERHEAD_MICROS: u64 = 10_000;
-/// A block that takes longer than this many times its cost was held up by something else.
+/// A factor: a block's time counts up to this many times its counted cost. A block that takes longer was held
+/// up by something else.
 const SLOWEST: u64 = 16;
 
 /// A request of an executed block, with its cost in microseconds. A void one has none.
@@ -216,15 +226,16 @@ impl Senders {
         })
     }
 
-    /// Until when `key` hands nothing over, if it rests.
+    /// Until when no request of `key` is forwarded, if it rests.
     pub(crate) fn rests_until(&self, key: &PublicKey, now: Monotonic) -> Option<Monotonic> {
         let key = self.costs.costly.get(key)?;
         let left = key.paid.since(now).checked_sub(ALLOWANCE + key.early).filter(|left| !left.is_zero())?;
         Some(self.costs.regard(key, now)?.min(now.plus(left)))
     }
 
-    /// An equal part, plus twice the weight of the heaviest other key. So keys with like loads raise each
-    /// other's share, and a single flood gets little. A key that is alone has no limit but the credit.
+    /// The weight that `key` may have under way: an equal part of [`SHARED`], plus twice the weight of the
+    /// heaviest other key. So keys with similar loads raise each other's share, and a single flood gets
+    /// little. Only the forward window limits a key that is alone.
     pub(crate) fn share(&self, key: Option<&PublicKey>) -> Weight {
         let other = self.heaviest.iter().flatten().find(|(other, _)| Some(other) != key);
         other.map_or(Weight::MAX_WINDOW, |&(_, weight)| {

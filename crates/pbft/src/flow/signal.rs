@@ -43,10 +43,14 @@ impl Class {
     }
 }
 
-/// The top two bits of a number name the signal. PINGs that measure round trips count from zero.
+/// The position, in bits, of the two top bits that name the signal. PINGs that measure round trips count from
+/// zero, so they never set these.
 const KIND_SHIFT: u32 = 62;
+/// The bits of an announcement that hold the slot: what is left beside the kind, a byte for the view and a
+/// byte for the size.
 const SLOT_BITS: u32 = 46;
-/// An announcement rounds the size down to this unit, of which it can name 255.
+/// The unit, in bytes, to which an announcement rounds a proposal's size down. The size must fit into one
+/// byte, so it is at most 255 units.
 const SIZE_UNIT: usize = 2_048;
 
 /// The meaning of a large number in a PING or PONG. Every release answers a PING on any stream, and ignores

@@ -5,25 +5,35 @@ use quorate_types::{Batch, Parameters, SignedTransaction, coord, operation};
 use std::ops::{Add, AddAssign, SubAssign};
 use std::time::Duration;
 
+/// The estimated execution time of any transaction without its operations, in microseconds. So even empty
+/// transactions fill a window.
 const TRANSACTION_MICROS: u64 = 100;
+/// The estimated execution time of one operation, in microseconds. So a transaction weighs more the more
+/// operations it has.
 const OPERATION_MICROS: u64 = 20;
+/// The most operations that an estimate counts. The count comes from the payload, which nobody has checked
+/// yet.
 const MAX_OPERATIONS: usize = 1_024;
-/// A bundle of `coord` counts as one operation for this many bytes.
+/// A bundle of `coord` counts as one operation for this many bytes, since its work is at most proportional to
+/// its length (A18).
 const UNIT_BYTES: usize = 64;
-/// For a contract or any other application.
+/// The estimated execution time of a call to a contract or any other application, in microseconds. It is
+/// fixed, because the payload does not show the work.
 const CALL_MICROS: u64 = 1_250;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Weight {
     pub(crate) bytes: usize,
-    /// Microseconds of execution. Credit follows the real pace, so only the proportions matter.
+    /// Microseconds of execution. The windows follow the real throughput, so only the proportions matter.
     pub(crate) work: u64,
 }
 
 impl Weight {
-    /// What may always be under way. Backups rely on this value and on the estimates above when they
-    /// judge a primary (V12), so all are part of the protocol.
+    /// The weight that may always be under way: 64 KiB, and 25 ms of execution. Backups rely on this value
+    /// and on the estimates above when they judge a primary (V12), so all are part of the protocol.
     pub(crate) const MIN_WINDOW: Self = Self { bytes: 64 << 10, work: 25_000 };
+    /// The most that a window can grow to: 4 MiB, and 1 s of execution. This bounds the queue that the
+    /// primary must keep for each member.
     pub(crate) const MAX_WINDOW: Self = Self { bytes: 4 << 20, work: 1_000_000 };
 
     pub(crate) fn of(signed: &SignedTransaction) -> Self {
@@ -37,7 +47,8 @@ impl Weight {
         Self { bytes: signed.size(), work: TRANSACTION_MICROS + work }
     }
 
-    /// The least weight of a request. If blocks have few places, a floor must still fit into one round of them.
+    /// The least weight of a request. It is higher if blocks hold few transactions, so that a minimum window
+    /// of requests still fits into `depth` blocks.
     pub(crate) fn of_place(parameters: &Parameters) -> Self {
         let places = u64::from(parameters.block_max_transactions).saturating_mul(parameters.depth);
         Self { bytes: 0, work: TRANSACTION_MICROS.max(Self::MIN_WINDOW.work / places.max(1)) }
@@ -52,7 +63,8 @@ impl Weight {
         self.bytes < limit.bytes && self.work < limit.work
     }
 
-    /// The larger of the two shares of the floor, in units of work.
+    /// Both measures as one number: the work, or the bytes converted to work if that is more. The conversion
+    /// uses the ratio of the minimum window.
     pub(crate) fn cost(self) -> u64 {
         self.work.max(self.bytes as u64 * Self::MIN_WINDOW.work / Self::MIN_WINDOW.bytes as u64)
     }
@@ -69,7 +81,7 @@ impl Weight {
         Self { bytes: self.bytes.saturating_sub(other.bytes), work: self.work.saturating_sub(other.work) }
     }
 
-    /// Keeps each measure between the floor and the ceiling.
+    /// Keeps each measure between the minimum and the maximum window.
     pub(crate) fn bounded(self) -> Self {
         let (least, most) = (Self::MIN_WINDOW, Self::MAX_WINDOW);
         Self {

@@ -1,5 +1,5 @@
-//! Limits the weight under way to what the ledger has finished lately (C6). So the limit follows the
-//! slowest of links and execution, without measuring either.
+//! A congestion window, which limits the weight under way to what the ledger has finished lately (C6). So the
+//! limit follows the slowest of links and execution, without measuring either.
 
 use crate::flow::weight::Weight;
 use quorate_types::{Monotonic, Seq};
@@ -40,7 +40,7 @@ impl<K: Copy + Ord> FlowWindow<K> {
         self.owners.get(owner).copied().unwrap_or_default()
     }
 
-    /// What came back within the horizon.
+    /// The weight that has finished within the horizon.
     pub(crate) fn returned(&self) -> Weight {
         self.returned
     }
@@ -55,7 +55,7 @@ impl<K: Copy + Ord> FlowWindow<K> {
         *self.owners.entry(owner).or_default() += weight;
     }
 
-    /// Notes that taken weight comes back with the block `seq`.
+    /// Notes that taken weight is freed when block `seq` finishes.
     pub(crate) fn place(&mut self, seq: Seq, owner: K, weight: Weight) {
         self.slots.entry(seq).or_default().push((owner, weight));
     }
@@ -70,7 +70,7 @@ impl<K: Copy + Ord> FlowWindow<K> {
         }
     }
 
-    /// Frees placed weight, unless it has come back already. The limit does not grow.
+    /// Frees placed weight, unless it was freed already. The limit does not grow.
     pub(crate) fn cancel_in(&mut self, seq: Seq, owner: K, weight: Weight) {
         let Some(parts) = self.slots.get_mut(&seq) else { return };
         if let Some(at) = parts.iter().position(|part| *part == (owner, weight)) {
@@ -104,7 +104,7 @@ impl<K: Copy + Ord> FlowWindow<K> {
         }
     }
 
-    /// Begins at the floor again. Only the slots up to `committed` stay under way.
+    /// Shrinks the limit to the minimum window. Only the slots up to `committed` stay under way.
     pub(crate) fn restart(&mut self, committed: Seq) {
         for (seq, parts) in std::mem::take(self).slots.into_iter().take_while(|(seq, _)| *seq <= committed) {
             for (owner, weight) in parts {

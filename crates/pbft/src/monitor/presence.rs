@@ -3,9 +3,10 @@
 use quorate_types::{Monotonic, ReplicaId};
 use std::time::Duration;
 
-/// A running member sends a STATUS every second, and votes on every block.
+/// The shortest time without a sign of life after which a member counts as absent. A running member sends a
+/// STATUS every second, and votes on every block.
 const LEAST_ABSENCE: Duration = Duration::from_secs(3);
-/// What a member needs beside a round trip to join a view change: a sync of its log.
+/// The time that a member needs beside a round trip to join a view change: a sync of its log.
 const SYNC_TIME: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, Debug)]

@@ -1,7 +1,10 @@
 //! V14: bad service ends a view, whatever its cause.
 //!
-//! The other timers replace a bad primary sooner. But each has excuses, and follows a timeout that faulty members
-//! can raise. This rule uses only the ledger's settings, and asks only what clients get.
+//! The other timers replace a bad primary sooner. But each has excuses, and follows a timeout that faulty
+//! members can raise. This rule uses only the ledger's settings, and asks only what clients get.
+//!
+//! A backup adds up the time for which service is bad as a *debt*, and suspects the view when that reaches B.
+//! All times are multiples of a unit U. By default, U is 1 s and B is 20 s.
 
 use super::Monitor;
 use crate::facts::Facts;
@@ -11,19 +14,27 @@ use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{LedgerTime, Monotonic, Now, Parameters, Seq};
 use std::time::Duration;
 
-/// These times are in units.
+/// The age at which a request is late, in multiples of U. Under lasting overload, a request must have time to
+/// wait for one turn of each member (V11).
 const LATE: u32 = 2;
+/// The age from which a block's time is old, in multiples of U. Clock skew explains at most half a U, and the
+/// rest lets the block commit and execute.
 const OLD: u32 = 3;
+/// How long service stays bad after a late request has left without an outcome, in multiples of U. Otherwise
+/// a primary could end the bad service by letting requests expire.
 const AFTER_LOSS: u32 = 10;
+/// The least B, in multiples of U. It is long because this rule accepts no excuse: overload alone ends a view
+/// at most once in B (V11).
 const PATIENCE: u32 = 20;
-/// Good service drains the debt this many times more slowly than bad service adds to it.
+/// A divisor: good service drains the debt this many times more slowly than bad service adds to it. So short
+/// spells of good service do not save a bad primary.
 const DRAIN: u32 = 10;
 
 /// What is wrong with a view's service (V14).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum BadService {
-    /// Requests are late, or have expired so.
+    /// Requests are late, or have expired while they were late.
     LateRequests,
     /// Blocks have old times, or a due block does not come.
     OldTime,
@@ -43,7 +54,7 @@ pub(super) struct Service {
     old_until: Option<Monotonic>,
     deadline: Option<Monotonic>,
     suspects: bool,
-    /// Until when V10 and V12 rest, because a view has ended in debt.
+    /// The end of the grace period, in which the timers of V10 and V12 stop because a view has ended in debt.
     grace_until: Option<Monotonic>,
 }
 
@@ -57,7 +68,7 @@ impl Service {
     }
 }
 
-/// U. Two correct clocks may differ by half of it.
+/// U, the unit of this rule's times. Two correct clocks may differ by half of it.
 pub(super) fn unit(parameters: &Parameters) -> Duration {
     parameters.view_timeout().max(Duration::from_millis(2 * parameters.max_clock_skew_ms))
 }
@@ -66,7 +77,7 @@ fn units(facts: &Facts<'_>, count: u32) -> Duration {
     unit(&facts.config.parameters) * count
 }
 
-/// B. It outlasts a view change at the longest timeout.
+/// B, the debt at which a backup suspects the view. It outlasts a view change at the longest timeout.
 pub(super) fn patience(parameters: &Parameters) -> Duration {
     (unit(parameters) * PATIENCE).max(parameters.view_timeout_max() * 5 / 2)
 }
@@ -98,8 +109,9 @@ impl Monitor {
         self.service.bad.filter(|_| self.is_in_debt(facts))
     }
 
-    /// Called when this replica leaves a view. If overload has caused the debt, the links are still full, and the
-    /// quick timers would end one view after another.
+    /// Called when this replica leaves a view. Begins a grace period if the debt is high. If overload has
+    /// caused the debt, the links are still full, and the timers of V10 and V12 would end one view after
+    /// another.
     pub(crate) fn end_service(&mut self, facts: &Facts<'_>, now: Monotonic) {
         if self.is_in_debt(facts) {
             self.service.grace_until = Some(now.plus(patience(&facts.config.parameters)));
@@ -107,8 +119,9 @@ impl Monitor {
         self.service.begin_view();
     }
 
-    /// How long a request must have been timed before this replica pleads with it, and how long a large one. That may
-    /// wait for a large one of each member, and copies would fill the links. `None` if this replica judges no view.
+    /// How long a request must have been timed before this replica rebroadcasts it. A large request gets
+    /// longer: it may wait behind a large one of each member, and its copies would fill the links. `None` if
+    /// this replica judges no view.
     pub(crate) fn rebroadcast_ages(&self, facts: &Facts<'_>, now: Monotonic) -> Option<Ages> {
         self.service.began.filter(|_| !mutant(Mutant::KeepLateRequests))?;
         let counts = if now < self.service.lost_until { [0, 0] } else { [LATE, LATE + u32::from(facts.n())] };
@@ -160,7 +173,8 @@ impl Monitor {
         let late_at = |since: Monotonic| since.max(began).plus(late);
         // Until a slot is committed here, the quorum may have executed another batch in it.
         let late_request = pool.oldest_timed(facts.done().min(facts.progress.committed())).map(late_at);
-        // It cannot see what the primary has ordered. The f + 1 correct members behind the checkpoint can.
+        // A replica that lacks blocks cannot see what the primary has ordered. It leaves the judgement to the
+        // f + 1 correct members that have signed the checkpoint.
         let lacks_blocks = facts.catching_up && !facts.only_execution_lags();
         let overdue = self.overdue_at(facts, now);
 

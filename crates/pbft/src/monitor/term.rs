@@ -1,5 +1,5 @@
 //! V15: no member leads for ever. A view ends once the ledger has been busy in it for a *term*, so a primary that
-//! escapes every other rule still leaves.
+//! escapes every other rule still leaves. U and B are the times that [`super::service`] defines.
 
 use super::service::{patience, unit};
 use crate::config::Config;

@@ -14,8 +14,9 @@ impl TimedWork {
     pub(crate) fn limit(self, facts: &Facts<'_>, flow: &Flow) -> Duration {
         let (timeout, longest) = (facts.view.timeout(), facts.config.parameters.view_timeout_max());
         match self {
-            // A full window is not the primary's fault. But some members may have missed proposals, and so cannot
-            // sign the checkpoint. A view change then helps, because the NEW-VIEW repeats the proposals.
+            // A full window of slots is not the primary's fault. But some members may have missed proposals,
+            // and so cannot sign the checkpoint. A view change then helps, because the NEW-VIEW repeats the
+            // proposals.
             Self::Window(_) => longest,
             Self::Slot(seq) => {
                 let batches = facts.slots.get(&seq).into_iter().flat_map(|slot| slot.batches.values());
@@ -66,14 +67,14 @@ impl Monitor {
         facts.view.is_active() && !facts.catching_up && !facts.halted
     }
 
-    /// V10: whether this replica may blame the primary for delayed requests. The primary is not to
-    /// blame while the window or this replica's execution queue is full. Nor is it during a respite (V14).
+    /// V10: whether this replica may blame the primary for delayed requests. The primary is not to blame
+    /// while the window of slots or this replica's execution queue is full, nor during a grace period (V14).
     pub(super) fn may_time_primary(&self, facts: &Facts<'_>) -> bool {
         let is_blocked = facts.window_waits() || facts.execution_is_full();
         self.follows_primary(facts) && !is_blocked && !self.is_in_grace_period()
     }
 
-    /// V10: whether a full window is the only thing that blocks the pending requests. The window
+    /// V10: whether a full window of slots is the only thing that blocks the pending requests. That window
     /// moves on when the next checkpoint becomes stable.
     fn waits_for_checkpoint(&self, facts: &Facts<'_>, flow: &Flow) -> bool {
         let executed_all = facts.progress.executed() == facts.progress.committed();

@@ -1,7 +1,8 @@
-//! Limits how long a primary may take to propose a request that a backup has handed over (V12).
+//! Limits how long a primary may take to propose a request that a backup has forwarded (V12).
 //!
-//! A busy primary must take the request at its member's turn. One without an excuse has a short limit: a multiple of the
-//! measured time from proposal to commit.
+//! A busy primary serves the members in turn, and must propose the request at that backup's next turn. A
+//! primary that is not busy, and has no other excuse, gets a short limit: a multiple of the measured time
+//! from proposal to commit.
 //!
 //! Faulty members could try to raise the limit by slowing commits down. Withholding votes does not
 //! work, because the correct members form a quorum on their own. Nor does withholding a proposal
@@ -19,13 +20,17 @@ use quorate_types::probes::hit;
 use quorate_types::{Monotonic, Now, Seq, Suspicion, TransactionId, View};
 use std::time::Duration;
 
-/// The primary's time limit is 8 times the smoothed commit latency or 4 times the worst recent
-/// latency, whichever is longer.
+/// The primary's time limit is at least this many times the smoothed commit latency. So the limit follows the
+/// speed of the links and the members.
 const SMOOTHED_FACTOR: u32 = 8;
+/// The limit is also at least this many times the worst recent commit latency, to allow for latencies that
+/// vary.
 const WORST_FACTOR: u32 = 4;
 /// How many commits must be measured before the primary's time limit applies. The number is small,
 /// so that a primary that is slow from the start is caught early.
 const MIN_SAMPLES: u32 = 2;
+/// How often the limit can double. Each doubling takes a run of good blocks to undo (V6), and the view
+/// timeout caps the limit anyway.
 const MAX_DOUBLINGS: u32 = 6;
 
 /// A clock that runs only while the primary could be at fault.
@@ -55,7 +60,7 @@ impl Stopwatch {
     }
 }
 
-/// The first request of the lane, which a busy primary must order at this member's next turn.
+/// The oldest forwarded request, which a busy primary must order at this member's next turn.
 #[derive(Clone, Copy, Debug)]
 struct Turn {
     of: (View, TransactionId),
@@ -82,7 +87,7 @@ pub(super) struct Turnaround {
     idle: Stopwatch,
     /// Earlier readings of `idle` do not count, because the primary was busy or disconnected since.
     idle_from: Duration,
-    /// Runs whatever the excuse, unless this replica lags or the window is full.
+    /// Runs whatever the excuse, unless this replica lags or the window of slots is full.
     owed: Stopwatch,
     /// The block that this replica executes, and since when.
     executing: Option<(Seq, Monotonic)>,
@@ -125,7 +130,7 @@ impl Monitor {
         self.turnaround.doublings = self.turnaround.doublings.saturating_sub(1);
     }
 
-    /// Notes that the lane is sent again on a new connection.
+    /// Notes that the forwarded requests are sent again on a new connection.
     pub(crate) fn resent(&mut self, now: Monotonic, crossing: Duration) {
         self.turnaround.turn = None;
         self.turnaround.forgive(now, crossing);
@@ -187,7 +192,8 @@ impl Monitor {
         self.turnaround.overdue
     }
 
-    /// For how long the primary has had no excuse. A request waits from the reading at its handover.
+    /// For how long the primary has had no excuse. A request's wait counts from the reading at which it was
+    /// forwarded.
     pub(crate) fn reading(&self, now: Monotonic) -> Duration {
         self.turnaround.idle.read(now)
     }
@@ -226,7 +232,7 @@ impl Monitor {
         }
     }
 
-    /// V12: counts the batches that the other members may get before the first request of the lane.
+    /// V12: counts the batches that the other members may get before the oldest forwarded request.
     fn watch_turn(&mut self, facts: &Facts<'_>, flow: &Flow, now: Monotonic) {
         let (owed, timeout) = (self.turnaround.owed.read(now), facts.view.timeout());
         self.turnaround.turn =
@@ -246,7 +252,7 @@ impl Monitor {
             });
     }
 
-    /// The reading since which the oldest request of the lane waits.
+    /// The reading since which the oldest forwarded request waits.
     fn forwarded_since(&self, flow: &Flow) -> Option<Duration> {
         let (_, forwarded) = flow.pool.forwarded().next()?;
         Some(forwarded.max(self.turnaround.idle_from))
@@ -271,7 +277,7 @@ impl Monitor {
         due.min_by_key(|(at, _)| *at).filter(|_| facts.view.is_active() && !facts.is_pair)
     }
 
-    /// C7: whether the lane has waited so long that its requests may be lost.
+    /// C7: whether the forwarded requests have waited so long that they may be lost.
     pub(crate) fn forwarded_are_late(&self, facts: &Facts<'_>, flow: &Flow, now: Monotonic) -> bool {
         self.forwarded_since(flow)
             .is_some_and(|since| self.reading(now) >= since + facts.config.tuning.forward)

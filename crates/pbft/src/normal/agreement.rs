@@ -15,8 +15,8 @@ use quorate_types::{
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// From this size on, a backup takes no proposal more than `depth` slots ahead. A correct primary's pace (N1)
-/// keeps far less under way.
+/// From this size on, a backup takes no proposal more than `depth` slots ahead. A correct primary's proposal
+/// window (N1) keeps far less under way.
 const UNCOMMITTED_BYTES: usize = 16 << 20;
 
 impl<S: Signer> Replica<S> {

@@ -25,8 +25,8 @@ impl<S: Signer> Replica<S> {
         self.flow.pool.dropped()
     }
 
-    /// C2: takes in requests from clients, or from the peer `from`. What a peer sends to the primary is a
-    /// handover, and what it sends to any other replica is a plea.
+    /// C2: takes in requests from clients, or from the peer `from`. The primary queues a peer's requests for
+    /// a proposal (C6). Any other replica takes them as a rebroadcast, and treats them as its own (C7).
     pub(crate) fn on_requests(
         &mut self,
         now: Now,
@@ -68,7 +68,7 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// C7, V14: pleads with the requests that have waited too long.
+    /// C7, V14: rebroadcasts the requests that have waited too long.
     pub(crate) fn on_forward_timer(&mut self, now: Now, out: &mut Outbox) {
         let facts = &facts!(self);
         self.flow.rebroadcast_again(

@@ -137,7 +137,8 @@ impl<S: Signer> Replica<S> {
         }
     }
 
-    /// The primary's uplink sets the ledger's pace, so it gets a turn only after one that brought nothing.
+    /// The primary's uplink limits the ledger's throughput, so it gets a turn only after one that brought
+    /// nothing.
     fn new_source(&mut self, from: Seq) -> Option<ReplicaId> {
         let fetch = &self.peers.fetch;
         let has_failed = fetch.asked.is_some() && fetch.until <= fetch.since.plus(self.config.tuning.fetch);

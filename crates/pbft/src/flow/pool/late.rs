@@ -1,4 +1,4 @@
-//! The own requests that wait for too long, and the plea that follows (V14).
+//! Finds the own requests that have waited too long, and selects those to rebroadcast (V14).
 
 use super::fair_queue::FairQueue;
 use super::{Request, RequestPool};
@@ -7,7 +7,8 @@ use quorate_crypto::HashedTransaction;
 use quorate_types::{LedgerTime, Monotonic, PublicKey, Seq, TransactionId};
 use std::time::Duration;
 
-/// A plea looks at this many sources in the waiting room, and at as many requests of each.
+/// A rebroadcast considers this many sources in the waiting room, and as many requests of each. This bounds
+/// the work of selecting from a full room.
 const IN_SIGHT: usize = 64;
 
 impl RequestPool {
@@ -46,11 +47,14 @@ impl RequestPool {
         }
     }
 
-    /// While a request is late: a floor of the late ones, and of those that wait for their credit. Keys take turns,
-    /// so a primary cannot fill the plea with requests of its own. A large request must have been timed for `long`.
+    /// Selects the requests to rebroadcast, up to a minimum window of them. Returns none unless a request has
+    /// been timed for `after`. The candidates are such requests, and the small ones in the waiting room. A
+    /// large request must have been timed for `long`. Keys take turns, so a primary cannot fill the
+    /// rebroadcast with requests of its own.
     ///
-    /// Lighter requests could still crowd one out for ever. So the next key after `led` puts its first one in front.
-    pub(crate) fn rebroadcast(
+    /// Lighter requests could still crowd a heavier one out for ever. So the first place rotates among the
+    /// keys: it goes to the next key after `led`.
+    pub(crate) fn select_rebroadcast(
         &self,
         committed: Seq,
         [after, long]: [Duration; 2],
@@ -79,15 +83,16 @@ impl RequestPool {
         leader.into_iter().chain(others).collect()
     }
 
-    /// Notes the requests of a plea, if some request has been timed for `late`. A primary that sits on the credit
-    /// could otherwise let one after another expire before its clock shows it late.
-    pub(crate) fn note_rebroadcast(&mut self, rebroadcast: &[TransactionId], committed: Seq, late: Duration) {
+    /// Notes when the requests `ids` were first rebroadcast, if some request has been timed for `late`. If
+    /// one of them later expires, its wait counts from then. Otherwise a primary could keep the forward
+    /// window full, and let one request after another expire in the waiting room, where none is timed.
+    pub(crate) fn note_rebroadcast(&mut self, ids: &[TransactionId], committed: Seq, late: Duration) {
         if self.late(committed, late).next().is_none() {
             return;
         }
-        for id in rebroadcast {
+        for id in ids {
             if let Some(request) = self.requests.get_mut(id) {
-                request.timed.rebroadcast.get_or_insert(self.measures.now);
+                request.timed.rebroadcast_at.get_or_insert(self.measures.now);
             }
         }
     }

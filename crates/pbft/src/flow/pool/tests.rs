@@ -38,7 +38,7 @@ fn propose(pool: &mut RequestPool, seq: Seq, most: usize) -> Vec<(u8, u64)> {
 }
 
 #[test]
-fn c6_credit_begins_at_the_floor_and_grows_by_what_finished_lately() {
+fn c6_the_forward_window_begins_at_the_minimum_and_grows_by_what_finished_lately() {
     let (mut pool, horizon) = (RequestPool::default(), Duration::from_millis(500));
     fill(&mut pool, 1, 1);
     assert_eq!(forward_next(&mut pool).len(), 250, "25 ms of work");
@@ -100,7 +100,7 @@ fn c2_quotas_leave_room_for_a_newcomer_and_for_members() {
 }
 
 #[test]
-fn c7_a_peer_pleads_for_two_floors_or_one_request() {
+fn c7_a_peer_may_rebroadcast_two_minimum_windows_or_one_request() {
     for (bytes, count) in [(30_000, 4), (250_000, 1)] {
         let mut pool = RequestPool::default();
         let taken =
@@ -110,7 +110,7 @@ fn c7_a_peer_pleads_for_two_floors_or_one_request() {
 }
 
 #[test]
-fn c7_a_peer_that_pleads_under_many_keys_counts_as_nine_clients() {
+fn c7_a_peer_that_rebroadcasts_under_many_keys_counts_as_nine_clients() {
     let mut pool = RequestPool::default();
     let taken = (1..=200).filter(|key| pool.insert(request(*key, 0, 50_000), Some(id(1)), NOW).is_ok());
     assert_eq!(taken.count(), 10, "eight keys with a queue each, and two in the shared one");
@@ -120,7 +120,7 @@ fn c7_a_peer_that_pleads_under_many_keys_counts_as_nine_clients() {
 }
 
 #[test]
-fn c7_clients_that_fill_the_waiting_room_keep_no_plea_out() {
+fn c7_clients_that_fill_the_waiting_room_keep_no_rebroadcast_out() {
     let mut pool = RequestPool::default();
     for (key, bytes) in (1..=40).zip([250_000; 20].into_iter().chain([1_000; 20])) {
         fill(&mut pool, key, bytes);
@@ -204,7 +204,7 @@ fn park(pool: &mut RequestPool, seq: Seq, request: HashedTransaction) {
 }
 
 #[test]
-fn c6_credit_does_not_outlive_its_request_in_a_far_slot() {
+fn c6_a_request_that_leaves_a_far_slot_frees_the_forward_window() {
     let mut parked = sized(1, 0, 100_000);
     parked.transaction.valid_until = LedgerTime(5);
     let parked = HashedTransaction::new(parked);
@@ -225,7 +225,7 @@ fn c6_credit_does_not_outlive_its_request_in_a_far_slot() {
 }
 
 #[test]
-fn v14_keys_take_turns_in_a_plea_even_from_the_waiting_room() {
+fn v14_keys_take_turns_in_a_rebroadcast_even_from_the_waiting_room() {
     let (mut pool, second) = (RequestPool::default(), Duration::from_secs(1));
     submit(&mut pool, request(1, 0, 100_000)).unwrap();
     forward_next(&mut pool);
@@ -236,7 +236,7 @@ fn v14_keys_take_turns_in_a_plea_even_from_the_waiting_room() {
     submit(&mut pool, request(3, 0, 1)).unwrap();
     let rebroadcast = |pool: &RequestPool, long: u32, led: u8| {
         let led = Some(sized(led, 0, 1).transaction.sender);
-        Vec::from_iter(pool.rebroadcast(Seq::ZERO, [second, long * second], led).into_iter().map(name))
+        Vec::from_iter(pool.select_rebroadcast(Seq::ZERO, [second, long * second], led).into_iter().map(name))
     };
     assert_eq!(rebroadcast(&pool, 1, 2), [], "nothing is late");
     pool.begin_input(NOW.plus(second));
@@ -246,7 +246,7 @@ fn v14_keys_take_turns_in_a_plea_even_from_the_waiting_room() {
 }
 
 #[test]
-fn v14_a_request_that_expires_in_the_waiting_room_is_lost_since_its_plea() {
+fn v14_a_request_that_expires_in_the_waiting_room_is_lost_since_its_rebroadcast() {
     let second = Duration::from_secs(1);
     let lost = |late: Duration, new_view: bool| {
         let (mut pool, small) = (RequestPool::default(), request(2, 0, 1));

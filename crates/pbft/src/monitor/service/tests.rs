@@ -35,7 +35,7 @@ fn v14_the_suspicion_lasts_only_while_the_debt_is_due() {
     assert_eq!(cluster.status(1).bad_service, Some(BadService::LateRequests));
     assert!(!backup(&mut cluster).monitor.service.suspects);
     run_unheard(&mut cluster, 30);
-    assert_eq!(debt_s(&mut cluster), 21, "the ceiling");
+    assert_eq!(debt_s(&mut cluster), 21, "the most debt");
 
     assert!(cluster.run_until(Duration::from_secs(1), |cluster| cluster.executed(1) == 1));
     run_unheard(&mut cluster, 8);

@@ -165,12 +165,12 @@ fn patience(bytes: usize) -> Duration {
 }
 
 #[test]
-fn v12_only_a_floor_of_other_work_excuses_the_primary_and_only_until_the_lanes_turn() {
+fn v12_only_a_minimum_window_of_other_work_excuses_the_primary_and_only_until_the_members_turn() {
     assert_eq!((patience(100), patience(70_000)), (ORDER_LEAST, ms(1_200)));
 }
 
 #[test]
-fn v12_a_primary_that_poses_as_slow_is_excused_until_the_lanes_turn() {
+fn v12_a_primary_that_poses_as_slow_is_excused_until_the_members_turn() {
     let mut cluster = experienced();
     cluster.request(1, transaction(2, 0));
     let rounds = (1..99).find(|round| {

@@ -19,7 +19,7 @@ fn c2_no_door_takes_a_request_that_backups_would_refuse() {
 }
 
 #[test]
-fn v12_each_request_is_timed_from_its_own_handover() {
+fn v12_each_request_is_timed_from_when_it_was_forwarded() {
     let mut cluster = Cluster::new(4);
     for backup in 1..4 {
         let _ =
@@ -36,7 +36,7 @@ fn v12_each_request_is_timed_from_its_own_handover() {
 }
 
 #[test]
-fn r3_a_large_proposal_goes_out_again_only_after_a_fence() {
+fn r3_a_large_proposal_goes_out_again_only_after_a_barrier() {
     let mut cluster = Cluster::tuned(members(4), Parameters::default(), Tuning::default());
     cluster.deliver_all();
     cluster.request(0, sized(1, 0, 100_000));
@@ -75,13 +75,13 @@ fn n2_a_backup_on_a_slow_link_does_not_blame_the_primarys_clock() {
 }
 
 #[test]
-fn v12_a_busy_primary_that_passes_over_a_lane_falls_within_3_s() {
+fn v12_a_busy_primary_that_passes_over_a_members_requests_falls_within_3_s() {
     let mut cluster = Cluster::new(4);
     cluster.request(2, transaction(2, 0));
     let mut rounds = 0;
     while cluster.status(1).view == View::ZERO {
         assert!(rounds < 60, "the primary still leads");
-        // Each batch is above the floor, which excuses the primary.
+        // Each batch is above the minimum window, which excuses the primary.
         cluster.request(0, sized(1, rounds, 70_000));
         cluster.deliver_if(|_, to, message| to != id(0) || !matches!(message, Message::Forward(_)));
         cluster.advance(Duration::from_millis(50));
@@ -101,7 +101,7 @@ fn c6_copies_that_another_gateway_delivers_first_do_not_pile_up_on_a_link() {
         cluster.advance(Duration::from_millis(10));
     }
     assert_eq!((cluster.executed(1), on_the_link), (20, 1));
-    // A primary that answers no fence still gets requests.
+    // A primary that answers no barrier still gets requests.
     cluster.request(1, transaction(2, 0));
     assert!(cluster.run_until(Duration::from_secs(1), |cluster| cluster.executed(1) == 21));
 }

@@ -92,7 +92,7 @@ fn v11_a_flood_of_costly_requests_raises_no_suspicion() {
 }
 
 #[test]
-fn c2_the_fastest_gateway_does_not_set_the_pace_of_a_flood() {
+fn c2_the_fastest_gateway_does_not_set_the_rate_of_a_flood() {
     // A single honest client is often unknown to the fastest gateway.
     for (honest, costs_ms, least) in [(8, [4, 2, 4, 4], 12), (8, [2, 4, 4, 4], 10), (1, [4, 2, 3, 5], 5)] {
         let flood = Flood::run(honest, costs_ms);
