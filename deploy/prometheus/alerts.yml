@@ -74,7 +74,7 @@ groups:
         for: 1m
         labels: {severity: warn}
         annotations: {summary: "{{ $labels.instance }} has lost its votes and follows without voting: see quorate why"}
-      # The median, because a replica that lags can take a handover for a fault. Nodes up to 0.4 always do, and have no
+      # The median, because a replica that lags can take a rotation for a fault. Nodes up to 0.4 always do, and have no
       # reason `term`. So they count only while there are no others.
       - alert: ViewChangesFrequent
         expr: (quantile by (ledger, id) (0.5, (sum by (job, instance) (changes(quorate_consensus_view_changes_total{reason!~"term|skipped"}[15m])) and on (job, instance) quorate_consensus_view_changes_total{reason="term"}) * on (job, instance) group_left (ledger, id) quorate_ledger_info) or max by (ledger, id) (changes(quorate_consensus_view[15m]) * on (job, instance) group_left (ledger, id) quorate_ledger_info)) > 4

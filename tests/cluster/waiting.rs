@@ -7,7 +7,6 @@ mod current_reads;
 mod fairness;
 mod faults;
 mod forbidden_writes;
-mod handovers;
 mod health;
 pub(crate) mod held_commands;
 mod in_process;
@@ -19,5 +18,6 @@ mod pair_alerts;
 #[cfg(feature = "portable")]
 mod portable;
 mod ports;
+mod rotations;
 mod spares;
 mod unseen;

@@ -93,7 +93,7 @@ HARMLESS = {
     "one replica without peers": (ONE, {"consensus_voting_members": "1+0", 'peer_connected{peer="bob"}': "0+0"}),
     "one bad primary": (ALL, {"consensus_bad_service": "0 1 0+0"}),
     "one replica with bad service": (ONE, {"consensus_bad_service": "1+0"}),
-    "one replica that takes handovers for faults": (ONE, {CHANGES % "suspicion": "0+1"}),
+    "one replica that takes rotations for faults": (ONE, {CHANGES % "suspicion": "0+1"}),
     "a small error of a clock": (ONE, {"clock_seconds": f"0.4+{STEP}"}),
     "clocks that differ only from the other ledger's": (ALL, {"clock_seconds": f"70+{STEP}"}),
 }

@@ -8,7 +8,7 @@ mod state_transfer;
 
 use crate::action::Action;
 use crate::budgets::PooledBytes;
-use crate::handed_over::HandedOver;
+use crate::forwarded::EarlyRequests;
 use crate::held_back::HeldBack;
 use crate::peer_health::PeerHealth;
 use crate::recent_blocks::{CertifiedOutcome, RecentBlocks};
@@ -137,7 +137,7 @@ pub struct Host<S> {
     status: ReplicaStatus,
     /// The stored blocks that are on their way to peers (R3).
     supplied: Copies,
-    handed_over: HandedOver,
+    early_requests: EarlyRequests,
     admission: AdmissionControl,
     /// See [`Host::ignore_rights`].
     checks_rights: bool,
@@ -165,7 +165,7 @@ impl<S: Signer> Host<S> {
             recorder: None,
             status: replica.status(),
             supplied: Copies::default(),
-            handed_over: HandedOver::default(),
+            early_requests: EarlyRequests::default(),
             replica,
             admission: config.admission,
             checks_rights: true,

@@ -9,7 +9,7 @@
 
 mod action;
 mod budgets;
-mod handed_over;
+mod forwarded;
 mod held_back;
 mod host;
 mod peer_health;

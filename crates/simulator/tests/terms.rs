@@ -65,7 +65,7 @@ pub(crate) fn a_member_that_is_down_costs_little() -> bool {
 }
 
 #[test]
-fn v16_a_handover_is_short_also_past_absent_members() {
+fn v16_a_rotation_is_short_also_past_absent_members() {
     use Absence::{Declines, Down, Learner};
     let cases: [(u16, &[(u16, Absence)], u64); 7] = [
         (4, &[], 3),
@@ -83,7 +83,7 @@ fn v16_a_handover_is_short_also_past_absent_members() {
 
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
-fn v15_sixteen_members_hand_over_quickly_at_a_checkpoint() {
+fn v15_sixteen_members_rotate_quickly_at_a_checkpoint() {
     let gap = longest_gap(16, 8, &[], 1);
     println!("{gap}");
     assert!(gap <= 250, "{gap} ms");

@@ -1,4 +1,4 @@
-//! Tells a testnet's planned handovers from its other view changes, by the replicas' logs.
+//! Tells a testnet's planned rotations from its other view changes, by the replicas' logs.
 
 use std::collections::BTreeMap;
 use std::path::Path;

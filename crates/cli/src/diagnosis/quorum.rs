@@ -106,9 +106,9 @@ impl<'s> Voters<'s> {
     }
 }
 
-/// Whether voting replicas report views that one handover may lie between. Answers from different moments do so
+/// Whether voting replicas report views that one rotation may lie between. Answers from different moments do so
 /// on a healthy ledger, so it counts only if later answers do too.
-pub(crate) fn straddle_handover<'s>(statuses: impl Iterator<Item = &'s v1::Status>) -> bool {
+pub(crate) fn straddle_rotation<'s>(statuses: impl Iterator<Item = &'s v1::Status>) -> bool {
     let voting = Vec::from_iter(statuses.filter(|status| status.state == "normal"));
     let follows = |a: &v1::Status, b: &v1::Status| {
         a.epoch == b.epoch && a.view > b.view && a.view - b.view <= u64::from(a.members.min(b.members))

@@ -5,7 +5,7 @@ mod roster;
 
 use crate::context::Context;
 use crate::diagnosis::pair::Pair;
-use crate::diagnosis::quorum::{NO_QUORUM_EXIT, Voters, straddle_handover};
+use crate::diagnosis::quorum::{NO_QUORUM_EXIT, Voters, straddle_rotation};
 use crate::failure::{Failure, Result};
 use crate::options::Follow;
 use futures_util::future::{join, join_all};
@@ -21,8 +21,8 @@ const START_LIMIT_MS: u64 = 5_000;
 /// How long a gateway may take to prove the members, if too few answer to agree on them.
 const PROOF_LIMIT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How long the replicas may report different views at a handover.
-const HANDOVER_LIMIT: Duration = Duration::from_secs(1);
+/// How long the replicas may report different views while the primary rotates.
+const ROTATION_LIMIT: Duration = Duration::from_secs(1);
 
 /// What one gateway answered.
 #[derive(Clone, Debug)]
@@ -69,7 +69,7 @@ pub(crate) struct Survey {
 
 impl Survey {
     /// Asks the gateways. If a replica of a local testnet has only just been started, gives it time to
-    /// take its place. Asks again if the answers come from both sides of a handover.
+    /// take its place. Asks again if the answers come from both sides of a rotation.
     pub(crate) async fn take(context: &Context) -> Result<Self> {
         let mut straddled: Option<Instant> = None;
         loop {
@@ -78,8 +78,8 @@ impl Survey {
             let is_early = match &survey {
                 Ok(survey) => {
                     new.iter().any(|name| !survey.has_arrived(name))
-                        || (straddle_handover(survey.statuses())
-                            && straddled.get_or_insert_with(Instant::now).elapsed() < HANDOVER_LIMIT)
+                        || (straddle_rotation(survey.statuses())
+                            && straddled.get_or_insert_with(Instant::now).elapsed() < ROTATION_LIMIT)
                 }
                 Err(failure) => !new.is_empty() && failure.is_silence(),
             };

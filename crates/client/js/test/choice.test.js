@@ -42,7 +42,7 @@ class Run {
 /** The gateway `best` takes `fast` ms, and the others `slow`. */
 const ledBy = (best, fast, slow) => (gateway) => [gateway, gateway === best ? fast : slow];
 
-test("a client follows each handover", () => {
+test("a client follows each rotation of the primary", () => {
   for (const [width, fast, slow, seconds] of [
     [1, 2.7, 3, 3],
     [64, 9, 10, 3],

@@ -44,7 +44,7 @@ const eventsOf = ({ cluster, lies, members }) =>
   });
 
 /** Whether more members than may lie say that the change to `view` was planned. @param {Live} live @param {bigint} view */
-const isHandover = (live, view) =>
+const isRotation = (live, view) =>
   eventsOf(live).filter(({ events }) => events.some((event) => event.view === view && isPlanned(event))).length >
   live.members.faults;
 
@@ -64,14 +64,14 @@ export function lastViewChange(live) {
     .sort((a, b) => Number(b - a));
   if (view === undefined) return null;
   const mark = `${live.members.epoch} ${view} ${events.filter((event) => event.view === view).length}`;
-  return { view, mark, isHandover: isHandover(live, view) };
+  return { view, mark, isRotation: isRotation(live, view) };
 }
 
 /** Each member's messages about the change to `view`, and the view that they suspected. @param {Live} live @param {bigint} view */
 async function readRecords(live, view) {
   const [votes, sources] = [new Votes(live, live.members.epoch), eventsOf(live)];
-  // A handover needs no suspicion, and the last one on record may be many terms old.
-  const kind = isHandover(live, view) ? "view-active" : "suspicion";
+  // A rotation needs no suspicion, and the last one on record may be many terms old.
+  const kind = isRotation(live, view) ? "view-active" : "suspicion";
   const earlier = sources.flatMap(({ events }) => events.filter((event) => event.kind === kind && event.view < view));
   const old = earlier.reduce((last, event) => (event.view > last ? event.view : last), earlier[0]?.view ?? view - 1n);
   /** @type {Record[]} */
@@ -145,7 +145,7 @@ export async function viewChangeOf(live, view) {
   if (senders[1].length <= members.faults) return null;
   const [before, after] = [members.primary(old), members.primary(view)];
   const [{ names, faults }, name] = [members, members.names[after]];
-  const isTurn = isHandover(live, view);
+  const isTurn = isRotation(live, view);
   const needed = faults
     ? `${faults + 1} suspicions end the view. Fewer are not enough.`
     : "One suspicion ends the view.";

@@ -88,7 +88,7 @@ export class Latest {
     }
     if (last && !this.#viewChange?.diagram) return;
     const isNew = last && this.#knownView !== undefined && last.view !== this.#knownView;
-    if (isNew && !last.isHandover) this.#showsViewChange = true;
+    if (isNew && !last.isRotation) this.#showsViewChange = true;
     this.#knownView = last?.view ?? null;
   }
 

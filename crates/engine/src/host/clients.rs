@@ -3,7 +3,7 @@
 
 use super::{Host, Output};
 use crate::action::{Action, Answer, Refusal};
-use crate::handed_over::takes;
+use crate::forwarded::takes;
 use crate::held_back::Submit;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Signer, Verified};
 use quorate_ledger::{Account, Admission, AdmissionControl, ExecutedBlock};
@@ -163,7 +163,7 @@ impl<S: Signer> Host<S> {
     ) {
         let leads = self.status.active && self.status.primary == self.status.me;
         if leads {
-            self.handed_over.keep_early(from, &message, &self.admission);
+            self.early_requests.keep_early(from, &message, &self.admission);
         }
         let message = message.retain_transactions(|one| takes(leads, one, &self.admission, now.wall));
         self.input(now, Input::Message { from, message }, output);
@@ -265,7 +265,7 @@ impl<S: Signer> Host<S> {
         };
         self.recent.add(block.sealed.clone());
         self.input(now, Input::Executed(execution), output);
-        for (member, forward) in self.handed_over.take_early(&block) {
+        for (member, forward) in self.early_requests.take_early(&block) {
             self.on_forward(now, member, forward, output);
         }
         if !removed.is_empty() {

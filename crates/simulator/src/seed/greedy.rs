@@ -34,7 +34,7 @@ const FIRST_PRIMARY: ReplicaId = ReplicaId::new(0);
 enum Fault {
     None,
     Reconnections,
-    /// The last member forwards a flood without regard to credit, admission or size.
+    /// The last member forwards a flood without regard to its forward window, admission or size.
     Overrun,
     /// The first primary ignores the light client.
     Censor,
@@ -92,18 +92,19 @@ impl Draw {
         self.overruns(member) || (self.fault == Fault::Censor && member == FIRST_PRIMARY)
     }
 
-    /// The primary may drop what such a member hands over, so its own clients may get no answer.
+    /// The primary may drop what such a member forwards, so its own clients may get no answer.
     fn overruns(&self, member: ReplicaId) -> bool {
         self.fault == Fault::Overrun && member.get() == self.n - 1
     }
 
     /// L7: how long the light client may wait, in microseconds. The bound knows nothing of backlogs. A
-    /// request waits for credit, for its lane, and for its block. In each, every flooded member has a turn.
+    /// request waits for room in the forward window, for its proposal, and for its block. In each wait, every
+    /// flooded member has a turn.
     fn longest_wait(&self, parameters: &Parameters) -> u64 {
         let (timeout, n) = (1_000 * parameters.view_timeout_ms, u64::from(self.n));
-        let floor = (65_536 / self.value_bytes as u64 + 1).min(210);
+        let min_window = (65_536 / self.value_bytes as u64 + 1).min(210);
         let each = (self.value_bytes as u64 + 200) * 1_000_000 / self.bytes_per_second;
-        let turn = floor * (each + self.transaction_micros);
+        let turn = min_window * (each + self.transaction_micros);
         let members = if self.spreads { n } else { 1 + u64::from(self.fault == Fault::Overrun) };
         let wait = timeout + 16 * self.delay_micros + (2 * members + 2) * turn;
         match self.fault {

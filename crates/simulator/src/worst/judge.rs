@@ -115,19 +115,21 @@ pub(super) struct Judge<'p> {
 impl<'p> Judge<'p> {
     pub(super) fn new(plan: &'p Plan, cluster: &Cluster) -> Self {
         let (unit, now) = (plan.unit_ms(), now_ms(cluster));
-        // A plea can take a gateway's credit, and a write then waits for that one first.
-        let pleas = Vec::from_iter(plan.moves().filter_map(|one| match one.tactic {
-            Tactic::Plead(filler) | Tactic::Plant { filler, .. } => Some(filler),
+        // A rebroadcast request can fill a gateway's forward window, and a write then waits behind it.
+        let rebroadcasts = Vec::from_iter(plan.moves().filter_map(|one| match one.tactic {
+            Tactic::Rebroadcast(filler) | Tactic::Plant { filler, .. } => Some(filler),
             _ => None,
         }));
         // One that expires in time is never late and makes no block. The write behind it may expire too.
-        let pleas_expire = pleas.iter().any(|filler| filler.valid_ms.is_some());
+        let rebroadcasts_expire = rebroadcasts.iter().any(|filler| filler.valid_ms.is_some());
         let expires = |units| plan.clients.iter().any(|client| client.valid_ms < units * unit);
-        let late = 5 * unit * (1 + u64::from(!pleas.is_empty()) + u64::from(pleas_expire && expires(10)));
+        let late = 5
+            * unit
+            * (1 + u64::from(!rebroadcasts.is_empty()) + u64::from(rebroadcasts_expire && expires(10)));
         Self {
             plan,
             late,
-            stale: if pleas_expire { 4 * unit + late } else { 9 * unit },
+            stale: if rebroadcasts_expire { 4 * unit + late } else { 9 * unit },
             renewal: if expires(HORIZON) { 2 * unit } else { 0 },
             correct: plan.correct().into_iter().map(ReplicaId::new).collect(),
             unit,

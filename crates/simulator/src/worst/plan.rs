@@ -70,8 +70,8 @@ pub(super) enum Tactic {
     },
     /// A primary orders transactions of its own key.
     Filler(Filler),
-    /// A member forwards such transactions, without regard to credit.
-    Plead(Filler),
+    /// A member forwards such transactions, without regard to its forward window.
+    Rebroadcast(Filler),
     /// The member's clock stands still until it is this far behind.
     Backdate {
         ms: u64,
@@ -120,7 +120,7 @@ pub(super) enum Traffic {
     ViewChanges,
     /// Certificates, blocks and states.
     Supplies,
-    Fences,
+    Barriers,
     /// All other notices.
     Notices,
 }
@@ -152,7 +152,7 @@ impl Tactic {
             Self::Lie(lie) => format!("lie {lie:?}"),
             Self::Announce { .. } => "announce".to_owned(),
             Self::Filler(_) => "filler".to_owned(),
-            Self::Plead(_) => "plead".to_owned(),
+            Self::Rebroadcast(_) => "rebroadcast".to_owned(),
             Self::Backdate { .. } => "backdate".to_owned(),
             Self::Park { .. } => "park".to_owned(),
             Self::Plant { .. } => "plant".to_owned(),
@@ -189,12 +189,12 @@ impl Plan {
         if self.phases.len() == 1 { 0 } else { self.phases.iter().map(|phase| phase.ms).sum() }
     }
 
-    /// About how many bytes of filler the members handle in a second. Pleas cross more links.
+    /// About how many bytes of filler the members handle in a second. Rebroadcasts cross more links.
     pub(super) fn filler_rate(&self) -> u64 {
         let rate = |one: &Move| {
             let (filler, copies) = match one.tactic {
                 Tactic::Filler(filler) => (filler, 1),
-                Tactic::Plead(filler) | Tactic::Plant { filler, .. } => (filler, 2 * one.by.len()),
+                Tactic::Rebroadcast(filler) | Tactic::Plant { filler, .. } => (filler, 2 * one.by.len()),
                 _ => return 0,
             };
             (copies * (filler.bytes + 100 * filler.operations)) as u64 * 1_000 / filler.every_ms

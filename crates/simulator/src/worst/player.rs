@@ -157,13 +157,13 @@ impl<'p> Player<'p> {
                         cluster.send_as(member, peer, &signal.message());
                     }
                 }
-                // As a handover, it needs no credit.
+                // It arrives as if a peer had forwarded it, so it bypasses the primary's forward window.
                 Tactic::Filler(filler) if leads(&status) && is_due(filler.every_ms) => {
                     let peer = ReplicaId::new((member.get() + 1) % self.plan.members);
                     let message = Message::Forward(vec![self.filler(cluster, member, filler)]);
                     cluster.release(Tapped { member, peer, is_incoming: true, message });
                 }
-                Tactic::Plead(filler) if is_due(filler.every_ms) => {
+                Tactic::Rebroadcast(filler) if is_due(filler.every_ms) => {
                     let message = Message::Forward(vec![self.filler(cluster, member, filler)]);
                     peers.for_each(|peer| cluster.send_as(member, peer, &message));
                 }
@@ -230,7 +230,7 @@ fn traffic_of(tapped: &Tapped) -> Option<Traffic> {
         Message::Notice(Notice::Pong { number })
             if matches!(Signal::of(*number), Some(Signal::Barrier { .. })) =>
         {
-            Traffic::Fences
+            Traffic::Barriers
         }
         Message::Notice(_) => Traffic::Notices,
         _ => Traffic::Supplies,

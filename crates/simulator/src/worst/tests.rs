@@ -41,7 +41,8 @@ fn v11_long_overload_of_the_slowest_allowed_links_changes_no_view() {
     assert_eq!(view_changes(7, 10, 250_000, 50), [0; 0]);
 }
 
-/// If pleas pile up on the links, or the quick timers get no respite, views end every few seconds.
+/// If rebroadcasts pile up on the links, or the quick timers have no grace period, views end every few
+/// seconds.
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn v14_overload_of_thin_links_changes_the_view_at_most_once_in_twenty_seconds() {

@@ -16,7 +16,7 @@ const TRAFFIC: [Traffic; 8] = [
     Traffic::Checkpoints,
     Traffic::ViewChanges,
     Traffic::Supplies,
-    Traffic::Fences,
+    Traffic::Barriers,
     Traffic::Notices,
 ];
 
@@ -81,7 +81,8 @@ impl Plan {
         random.between(rough * 3 / 4, rough * 5 / 4) / STEP_MS * STEP_MS
     }
 
-    /// V14 speaks only for a floor of writes that are valid for five units. The judge needs one in each unit.
+    /// V14 covers only a minimum window of writes that are valid for five units. The judge needs one in each
+    /// unit.
     fn draw_client(&self, random: &mut Random) -> Client {
         Client {
             gateway: random.pick(&self.correct()),
@@ -118,7 +119,7 @@ impl Plan {
             6..8 => Tactic::Lie(random.pick(&LIES)),
             8 => Tactic::Announce { bytes: random.pick(&SIZES) },
             9..11 => Tactic::Filler(filler),
-            11..13 => Tactic::Plead(filler),
+            11..13 => Tactic::Rebroadcast(filler),
             13 => Tactic::Backdate { ms: self.draw_ms(random, 9) },
             14..16 => Tactic::Park { slots, orders: random.permille(500) },
             16 => Tactic::Plant { filler, slots, as_client: random.permille(500) },
@@ -194,13 +195,13 @@ fn nudged_ms(ms: u64, random: &mut Random) -> u64 {
 /// `tactic` with another strength.
 fn nudged(mut tactic: Tactic, random: &mut Random) -> Tactic {
     match &mut tactic {
-        Tactic::Filler(filler) | Tactic::Plead(filler) | Tactic::Plant { filler, .. }
+        Tactic::Filler(filler) | Tactic::Rebroadcast(filler) | Tactic::Plant { filler, .. }
             if random.permille(500) =>
         {
             filler.every_ms = nudged_ms(filler.every_ms, random).max(200);
         }
         Tactic::Filler(Filler { bytes, .. })
-        | Tactic::Plead(Filler { bytes, .. })
+        | Tactic::Rebroadcast(Filler { bytes, .. })
         | Tactic::Plant { filler: Filler { bytes, .. }, .. }
         | Tactic::Announce { bytes } => {
             *bytes = random.pick(&SIZES);

@@ -43,7 +43,7 @@ fn c2_only_the_primary_holds_a_number_above_the_window_and_only_once() {
     }
 }
 
-/// C2: two backups hand over the requests of a client whose registration the primary has yet to execute.
+/// C2: two backups forward the requests of a client whose registration the primary has yet to execute.
 #[test]
 fn c2_a_lagging_primary_keeps_the_requests_of_a_new_key() {
     let (mut world, key) = (World::new(4, Parameters::default(), 1), TestSigner::named("new"));

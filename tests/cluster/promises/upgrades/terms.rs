@@ -52,7 +52,7 @@ fn a_ledger_with_two_old_members_rotates_through_a_round() {
 /// One member's suspicion must not end a view.
 #[test]
 #[ignore = "needs the program of an older version: see the top of upgrades.rs"]
-fn among_three_old_members_the_new_one_hands_over_and_the_view_then_stays() {
+fn among_three_old_members_the_new_one_abdicates_and_the_view_then_stays() {
     let place = Place::new();
     let mixed = Mixed::start(&place, [THIS, OLD, OLD, OLD]);
     let load = Load::light(&mixed.net, PAUSE);

@@ -2,7 +2,7 @@
 //! from them.
 
 use crate::diagnosis::pair::Pair;
-use crate::diagnosis::quorum::{Answered, TwoResults, Voters, straddle_handover};
+use crate::diagnosis::quorum::{Answered, TwoResults, Voters, straddle_rotation};
 use crate::diagnosis::survey::{Report, Roster, Survey};
 use futures_util::future::{join, join_all};
 use quorate_client::{Failures, GatewayError, v1};
@@ -170,9 +170,9 @@ impl<'n> Snapshot<'n> {
         Voters::count(&answered, |name| !self.stopped.contains_key(name)).present()
     }
 
-    /// Like [`Snapshot::voting`], but takes the count of `before` if a handover has just split the answers.
+    /// Like [`Snapshot::voting`], but takes the count of `before` if a rotation has just split the answers.
     pub(super) fn voting_since(&self, before: &Self) -> usize {
-        match straddle_handover(self.statuses()) {
+        match straddle_rotation(self.statuses()) {
             true => self.voting().max(before.voting()),
             false => self.voting(),
         }

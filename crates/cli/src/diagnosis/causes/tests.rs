@@ -357,7 +357,7 @@ fn a_learner_gets_one_piece_of_advice() {
 }
 
 #[test]
-fn answers_from_both_sides_of_a_handover_count_only_if_they_stay_so() {
+fn answers_from_both_sides_of_a_rotation_count_only_if_they_stay_so() {
     let mut split = healthy();
     for (member, view) in [0, 0, 2, 2].into_iter().enumerate() {
         let status = split.of(member).status.as_mut().unwrap();

@@ -51,7 +51,7 @@ fn led_by(best: usize, fast: f64, slow: f64) -> impl Fn(usize, u32) -> (usize, f
 }
 
 #[test]
-fn a_client_follows_each_handover() {
+fn a_client_follows_each_rotation_of_the_primary() {
     for (width, fast, slow, seconds) in [(1, 2.7, 3.0, 3), (64, 9.0, 10.0, 3), (1, 100.0, 125.0, 15)] {
         let mut run = Run::new();
         for primary in [1, 2, 3, 0, 3] {

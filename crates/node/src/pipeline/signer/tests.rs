@@ -55,7 +55,7 @@ async fn a_flood_gets_a_quarter_of_the_time_and_delays_a_peer_by_two_turns() {
     assert!(matches!(signer.sign(Lane::Known, signer.key(), Vec::new()).await, Err(Unsigned::Busy)));
     let waiting = signer.sign(Lane::Known, signer.key(), Vec::new());
     let (signed, ()) = tokio::join!(biased; waiting, async { signer.set_changes_view(false) });
-    assert!(signed.is_ok(), "a handover refuses nothing");
+    assert!(signed.is_ok(), "a planned view change refuses nothing");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Tests that primaries take turns, and that a planned handover is no alarm.
+//! Tests that primaries take turns, and that the rotation at the end of a term is no alarm.
 
 use crate::operate::recording::recordings;
 use std::time::{Duration, Instant};
@@ -92,7 +92,7 @@ fn alarms_of_a_term(net: &Net<'_>, running: &[usize]) -> Vec<String> {
 }
 
 #[test]
-fn a_handover_past_a_member_that_declines_is_no_alarm() {
+fn a_rotation_past_a_member_that_declines_is_no_alarm() {
     let place = Place::new();
     // A view change repeats the blocks since the last checkpoint, and a busy machine has time for only a few.
     let net = place.new_testnet(&words("--checkpoint-every 8"));
@@ -115,7 +115,7 @@ fn a_handover_past_a_member_that_declines_is_no_alarm() {
         eprintln!("{alarms:#?}");
         alarms.is_empty()
     };
-    assert!((0..3).any(is_quiet), "every handover has raised an alarm");
+    assert!((0..3).any(is_quiet), "every rotation has raised an alarm");
     load.progress(1);
     load.stop();
     assert!(!log(&net, 1).contains("primary is node1"));
@@ -140,7 +140,7 @@ fn a_first_primary_that_declines_gives_way_and_its_recording_replays() {
 
 #[test]
 #[ignore = "takes ten minutes; `.ci/full terms` runs it"]
-fn five_handovers_under_load_are_no_alarm() {
+fn five_rotations_under_load_are_no_alarm() {
     let place = Place::new();
     let net = place.testnet(&[]);
     let load = Load::light(&net, Duration::from_millis(20));

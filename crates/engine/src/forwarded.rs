@@ -1,4 +1,4 @@
-//! Decides which of the requests that members hand over a primary takes (C2).
+//! Decides which forwarded requests a primary takes (C2).
 //!
 //! The primary owes a request to a member whose state or clock may be ahead. So it refuses only what that member
 //! drops too, once it has executed the same blocks.
@@ -8,11 +8,12 @@ use quorate_ledger::{Admission, AdmissionControl, ExecutedBlock};
 use quorate_types::{ReplicaId, Wall};
 use std::collections::{BTreeMap, VecDeque};
 
-/// How much of one member's handovers may wait for their senders' registration. The oldest go first.
+/// How many bytes of one member's forwarded requests may wait for their senders' registration. The oldest go
+/// first.
 const EARLY_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct HandedOver {
+pub(crate) struct EarlyRequests {
     /// Each member's requests from unknown senders, with their size. That member may have executed their registration.
     early: BTreeMap<ReplicaId, (usize, VecDeque<Verified<CheckedMessage>>)>,
 }
@@ -33,7 +34,7 @@ pub(crate) fn takes(
     admission.check(asked, now) == Admission::Ok || (leads && admission.may_still_execute(asked, now))
 }
 
-impl HandedOver {
+impl EarlyRequests {
     /// Keeps the requests in `forward` whose senders are unknown here.
     pub(crate) fn keep_early(
         &mut self,
