@@ -14,11 +14,11 @@ public class ReadOutputs {
     client.updateBaseUri(arguments[0]);
     var api = new DefaultApi(client);
 
-    Outcome outcome = api.submit(new Submitted().hex(arguments[1]), 30_000L, "committed");
+    Outcome outcome = api.submit(new Submitted().hex(arguments[1]), 30_000L, "committed", null);
     same("committed", outcome.getOutcome());
     String revision = outcome.getHeight() + "." + outcome.getIndex();
     checkOutputs(outcome.getOutputs(), revision);
-    checkOutputs(api.outcome(outcome.getTxid(), 30_000L, null).getOutputs(), revision);
+    checkOutputs(api.outcome(outcome.getTxid(), 30_000L, null, null).getOutputs(), revision);
     Included included = api.block(outcome.getHeight()).getTransactions().get(outcome.getIndex());
     checkOutputs(included.getOutputs(), revision);
     same("a", included.getAppended().get(0).getEntry().getString());
