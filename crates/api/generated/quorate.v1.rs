@@ -1256,7 +1256,7 @@ pub struct BlockRange {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Alarm {
     /// One of: disk-space, slow-disk, fork, kept-ahead, history-gap, old-entries-damaged, old-entries-
-    /// missing, primary-clock, clock-leap, signer-away, slow-signer, bad-service.
+    /// missing, primary-clock, clock-leap, signer-away, slow-signer, bad-service, slow-primary.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
@@ -1268,7 +1268,7 @@ pub struct Alarm {
     /// missing.
     #[prost(uint64, tag = "4")]
     pub last_height: u64,
-    /// For a fork, the name of the member that has the other block.
+    /// For a fork, the name of the member that has the other block. For slow-primary, that member's name.
     #[prost(string, tag = "5")]
     pub peer: ::prost::alloc::string::String,
 }
@@ -1575,7 +1575,7 @@ pub struct ViewEvent {
     #[prost(uint32, tag = "6")]
     pub member: u32,
     /// For a suspicion, the reason as in `SuspicionOf`. For this replica's own `view-change`, why it
-    /// left its view: suspicion, peer, abdication or timeout.
+    /// left its view: suspicion, peer, abdication, timeout, term or skipped.
     #[prost(string, tag = "7")]
     pub reason: ::prost::alloc::string::String,
     /// The signed bytes and the signature of a `view-change`, `new-view` or `pre-prepare`.
