@@ -9,8 +9,8 @@ use crate::replica::EPOCH_MS;
 use quorate_types::{ReplicaId, Seq, View};
 use std::collections::{BTreeMap, VecDeque};
 
-/// A run without rounds lasts at most this many units.
-const HORIZON: u64 = 120;
+/// A run without rounds lasts at most this many units. That is more than a faulty member's turn.
+const HORIZON: u64 = 140;
 /// The percentage of a harm that must not occur at all.
 const BEYOND: u64 = 999;
 
@@ -205,7 +205,7 @@ impl<'p> Judge<'p> {
         let view = views[views.len() / 2];
         self.turns.count_step(view, wait);
         let Some(Share { share, limit, passed_over, wait_ms }) =
-            self.turns.round_to(view).filter(|_| self.plan.rounds > 0 && view == self.term.view)
+            self.turns.round_to(view).filter(|_| view == self.term.view)
         else {
             return;
         };
@@ -215,8 +215,16 @@ impl<'p> Judge<'p> {
             )
         };
         let percent = (100 * share).div_ceil(limit);
-        self.verdict.note(Harm::SlowShare, percent * (2 * wait_ms).min(self.unit) / self.unit, what);
-        self.verdict.note(Harm::Share, percent, what);
+        let slowness = (2 * wait_ms).min(self.unit);
+        // Without rounds, only a slow primary is worth watching until its term ends.
+        if self.verdict.note(Harm::SlowShare, percent * slowness / self.unit, what)
+            && 2 * slowness >= self.unit
+        {
+            self.rose = self.now;
+        }
+        if self.plan.rounds > 0 {
+            self.verdict.note(Harm::Share, percent, what);
+        }
     }
 
     fn is_correct(&self, cluster: &Cluster, view: View) -> bool {

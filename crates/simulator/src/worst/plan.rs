@@ -202,6 +202,12 @@ impl Plan {
         self.moves().map(rate).sum()
     }
 
+    /// About how many bytes of filler all members may store during the rounds.
+    pub(super) fn filler_in_rounds(&self) -> u64 {
+        let (members, term_ms) = (u64::from(self.members), self.term_ms.unwrap_or(6 * self.patience_ms()));
+        self.filler_rate() * self.rounds * members * term_ms / 1_000 * members
+    }
+
     pub(super) fn correct(&self) -> Vec<u16> {
         (0..self.members).filter(|member| !self.faulty.contains(member)).collect()
     }

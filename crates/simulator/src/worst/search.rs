@@ -11,6 +11,8 @@ const FIRST_PLANS: u64 = 200;
 const TOURNAMENT: u64 = 32;
 /// Filler is costly to simulate, so a plan with more bytes of it in a second is played less often.
 const CHEAP_RATE: u64 = 100_000;
+/// The simulated disks are in memory, so no plan is played whose filler could take more bytes there.
+const MOST_FILLER: u64 = 1 << 30;
 
 /// A shrunk plan that exceeds a limit.
 #[derive(Clone, Debug)]
@@ -107,7 +109,10 @@ impl Search {
             };
             let tactics = plan.tactics();
             let is_known = self.known.iter().any(|known| known.is_subset(&tactics));
-            if !is_known && self.random.below(plan.filler_rate()) < CHEAP_RATE {
+            if !is_known
+                && plan.filler_in_rounds() <= MOST_FILLER
+                && self.random.below(plan.filler_rate()) < CHEAP_RATE
+            {
                 return plan;
             }
         }

@@ -68,9 +68,9 @@ impl Plan {
 
     /// Two rounds of whole terms cost as much as a hundred runs without rounds.
     fn draw_length(&mut self, random: &mut Random) {
-        (self.rounds, self.term_ms) = match random.below(20) {
-            0..14 => (0, None),
-            14..19 => (2, Some(self.patience_ms())),
+        (self.rounds, self.term_ms) = match random.below(50) {
+            0..42 => (0, None),
+            42..49 => (2, Some(self.patience_ms())),
             _ => (2, None),
         };
     }
