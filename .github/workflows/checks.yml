@@ -17,7 +17,7 @@ jobs:
       fail-fast: false
       matrix:
         parts:
-          - format quick tiers lints house
+          - format quick tiers mutants lints house
           - cluster
           - alone compat slow
           - behaviour python life

@@ -23,6 +23,7 @@ RUNNERS = [
     (r"crates/client/python/tests/test_\w+\.py", "cd crates/client/python && ../../../.ci/contain"),
     (r"crates/client/python/tests/test_\w+\.py \[long\]", "pytest -m long"),
     (r"tests/tiers/test_\w+\.py", "cd tests/tiers && python_checks"),
+    (r"tests/mutants/test_\w+\.py", "cd tests/mutants && python_checks"),
     (r"tests/behaviour/test_(?!hsm)\w+\.py", "cd tests/behaviour && python_checks"),
     (r"tests/behaviour/test_\w+\.py \[long\]", 'cd tests/behaviour && "$python" -m pytest -s -m long'),
     (r"tests/behaviour/test_hsm\.py", "-m pytest -m hsm"),

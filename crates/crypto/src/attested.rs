@@ -10,7 +10,6 @@ use crate::digest::{
 use crate::hashed::{HashedBatch, HashedTransaction};
 use crate::sparse::parts::root_of;
 use crate::verify::{Attested, Malformed};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Batch, BlockCertificate, CertificateKind, CertifiedBlock, CheckpointProof, CommitCertificate, Digest,
     Epoch, Governance, HelloReply, Members, Message, NewView, Notice, PreparedCertificate, Proposal, Record,
@@ -63,7 +62,7 @@ impl Claims<'_> {
         statement: &Statement,
         signature: Signature,
     ) -> Result<(), Malformed> {
-        if epoch != self.members.epoch() && !mutant(Mutant::AcceptOtherEpoch) {
+        if epoch != self.members.epoch() {
             return Err(Malformed::OtherEpoch);
         }
         let member = self.members.get(signer).ok_or(Malformed::NotAMember)?;
@@ -72,8 +71,7 @@ impl Claims<'_> {
         if self.members.is_pair() && matches!(kind, StatementKind::ViewChange | StatementKind::NewView) {
             return Err(Malformed::WrongKind);
         }
-        let is_excused = mutant(Mutant::CountStandbyAttest) && kind == StatementKind::Attest;
-        if !self.members.counts(signer) && !is_excused {
+        if !self.members.counts(signer) {
             return Err(Malformed::NotAMember);
         }
         let rule = match kind {
@@ -148,9 +146,7 @@ impl Claims<'_> {
         signatures: &[(ReplicaId, Signature)],
         count: usize,
     ) -> Result<(), Malformed> {
-        let in_order = |pair: &[(ReplicaId, Signature)]| {
-            pair[0].0 < pair[1].0 || (mutant(Mutant::CountSignerTwice) && pair[0].0 == pair[1].0)
-        };
+        let in_order = |pair: &[(ReplicaId, Signature)]| pair[0].0 < pair[1].0;
         if !signatures.windows(2).all(in_order) || signatures.len() != count {
             return Err(Malformed::BadList);
         }
@@ -254,9 +250,7 @@ impl Claims<'_> {
         if certificate.header != tip || certificate.height != height || block.header.batch_digest != digest {
             return Err(Malformed::DigestMismatch);
         }
-        if !mutant(Mutant::AcceptUncertifiedBlock) {
-            self.block_certificate(certificate)?;
-        }
+        self.block_certificate(certificate)?;
         Ok(Arc::new(CheckedBlock {
             header: block.header.clone(),
             header_hash,

@@ -4,7 +4,6 @@
 use crate::claim::{Claim, Rule, Verifier};
 use crate::digest::sha256_of;
 use quorate_types::Digest;
-use quorate_types::mutants::{Mutant, mutant};
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
 
@@ -71,8 +70,7 @@ impl Cache {
             Some(digest) => (2, &digest.0[..]),
             None => (0, &claim.message[..]),
         };
-        let signature = if mutant(Mutant::CacheWithoutSignature) { &[][..] } else { &claim.signature.0[..] };
-        sha256_of(&[&[kind | rule], &claim.key.0, signature, message])
+        sha256_of(&[&[kind | rule], &claim.key.0, &claim.signature.0, message])
     }
 }
 

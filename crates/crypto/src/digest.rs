@@ -1,6 +1,5 @@
 //! SHA-256 digests of the byte layouts that `quorate-types` defines.
 
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Batch, CheckpointProof, Digest, Genesis, Header, LedgerId, Members, PreparedCertificate, Seq, Signature,
     Transaction, TransactionId, ViewChange, layout::Writer,
@@ -151,10 +150,6 @@ pub fn genesis_ledger_id(genesis: &Genesis) -> LedgerId {
 
 /// The digest of the null batch (M5).
 pub fn null_batch_digest() -> Digest {
-    if mutant(Mutant::NullBatchIsEmptyBatch) {
-        let empty = Batch { time: quorate_types::LedgerTime(0), transactions: Vec::new() };
-        return sha256(&empty.digest_bytes(&[]));
-    }
     sha256(&Writer::tagged(Batch::NULL_TAG).finish())
 }
 

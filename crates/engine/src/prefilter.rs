@@ -2,7 +2,6 @@
 //! without verifying their signatures.
 
 use quorate_pbft::ReplicaStatus;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Message, StatementKind};
 
 /// Whether `message` may still be useful to a replica whose status is `status`.
@@ -15,8 +14,7 @@ pub fn is_useful(status: &ReplicaStatus, message: &Message) -> bool {
         }
         Message::Vote(signed) => match signed.statement.kind() {
             StatementKind::Prepare => {
-                (signed.statement.view().is_some_and(|view| view >= status.view)
-                    || mutant(Mutant::VoteAfterViewChange))
+                signed.statement.view().is_some_and(|view| view >= status.view)
                     && signed.statement.seq().is_some_and(|seq| seq > status.local_checkpoint)
             }
             StatementKind::Commit => signed.statement.seq().is_some_and(|seq| seq > status.executed),
@@ -27,9 +25,7 @@ pub fn is_useful(status: &ReplicaStatus, message: &Message) -> bool {
             _ => false,
         },
         Message::NewView(new_view) => {
-            mutant(Mutant::AcceptOldNewView)
-                || new_view.view() > status.view
-                || (new_view.view() == status.view && !status.active)
+            new_view.view() > status.view || (new_view.view() == status.view && !status.active)
         }
         Message::CommitCertificate(certificate) => certificate.seq > status.executed,
         Message::BlockCertificate(certificate) => {

@@ -1,7 +1,6 @@
 //! Recent blocks and their certificates. The host builds outcomes and receipts from them.
 
 use quorate_ledger::SealedBlock;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     BlockCertificate, Header, Seq, TransactionId, TransactionNonce, TransactionResult, limits,
 };
@@ -118,7 +117,7 @@ impl RecentBlocks {
         let Some(block) = self.blocks.get(&height) else { return Vec::new() };
         (0u32..)
             .zip(block.transactions())
-            .filter(|(_, (_, _, result))| result.is_outcome() || mutant(Mutant::ShowVoidAsOutcome))
+            .filter(|(_, (_, _, result))| result.is_outcome())
             .map(|(index, (id, signed, _))| (index, id, signed.transaction.nonce()))
             .collect()
     }

@@ -322,12 +322,7 @@ impl Transfer {
 
     /// If all parts have arrived, ends the transfer and returns the proof of the state.
     pub(crate) fn finish(&mut self) -> Option<StateProof> {
-        let mut target = self.target.take_if(|target| target.assembly.is_complete())?;
-        if target.assembly.reset_if_spoiled() {
-            self.records.push(target.beginning());
-            self.target = Some(target);
-            return None;
-        }
+        let target = self.target.take_if(|target| target.assembly.is_complete())?;
         // The source may have offered an old state, so another peer offers the next one.
         let next = target.source.map_or(0, |source| source.get() + 1);
         // Reset the transfer, but do not tell the host to delete the parts that it has stored on

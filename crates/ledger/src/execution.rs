@@ -21,7 +21,6 @@ use crate::versions::ActiveRules;
 use quorate_state::Tails;
 use quorate_state::tree::Changes;
 use quorate_types::contracts::{Pruning, part_in};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::roles;
 use quorate_types::{
     FailReason, LedgerTime, OperationOutput, Seq, SignedTransaction, Transaction, TransactionId,
@@ -136,11 +135,6 @@ impl<'a> BlockExecution<'a> {
                 if matches!(reason, VoidReason::NumberUsed | VoidReason::NumberBelowWindow) {
                     quorate_types::probes::hit("a transaction is included twice");
                 }
-                if mutant(Mutant::ChargeVoid)
-                    && let Some(allowance) = self.budgets.allowance(&signed.transaction)
-                {
-                    self.budgets.charge(&signed.transaction, allowance, signed.size());
-                }
                 TransactionResult::Void { reason }
             }
             Ok(()) => self.run_and_charge(id, signed),
@@ -183,8 +177,7 @@ impl<'a> BlockExecution<'a> {
         let (Execution::Committed { output } | Execution::Failed { output, .. }) = &execution;
         self.state.meter.store(output.len());
         self.costs.push(self.state.meter.take());
-        let is_free = mutant(Mutant::FreeFailures) && matches!(execution, Execution::Failed { .. });
-        if let Some(allowance) = allowance.filter(|_| !is_free) {
+        if let Some(allowance) = allowance {
             self.budgets.charge(
                 transaction,
                 allowance,

@@ -21,7 +21,6 @@ use quorate_crypto::sparse::key_hash;
 use quorate_crypto::{HashedBatch, MerkleTree, header_hash, null_batch_digest, transaction_leaf};
 use quorate_state::store::StoredState;
 use quorate_state::tree::{Changes, Tree};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Batch, Digest, Epoch, Genesis, Header, LedgerTime, Members, PendingWork, Seq, SignedTransaction,
     StateKey, TransactionResult,
@@ -440,7 +439,7 @@ fn pending_work(program: &Chosen, epochs: &Epochs, state: &State) -> io::Result<
         // agree, because the same panic occurs on each of them.
         panics::catch(|| application.obligation(state.time(), &namespace)).unwrap_or(None)
     });
-    let key_end = next_key_end(state.leaves()).filter(|_| !mutant(Mutant::EndKeysWithoutBlock));
+    let key_end = next_key_end(state.leaves());
     // Block 1 is due even if the clock that wrote the genesis was ahead.
     let first = (state.config.makes_block_1 && state.height() == Seq::ZERO).then_some(LedgerTime(0));
     let obligation = obligations.chain(closing).chain(key_end).chain(first).min();

@@ -18,7 +18,6 @@ use quorate_state::transfer::slices::in_hash_order;
 use quorate_state::tree::{Changes, Tree, TreeBuilder};
 use quorate_types::coord::{self, Head};
 use quorate_types::genesis::GenesisError;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Epoch, Genesis, Header, OperatorRecord, PublicKey, Seq, StateKey};
 use std::collections::BTreeSet;
 use std::io;
@@ -93,10 +92,7 @@ pub fn opening_height(
     above: Option<Seq>,
 ) -> Result<Seq, OpeningError> {
     genesis.parameters.check()?;
-    let gap = match is_clone || mutant(Mutant::OpenWithoutGap) {
-        true => 1,
-        false => GAP.saturating_add(genesis.created.0.saturating_sub(end.time.0)),
-    };
+    let gap = if is_clone { 1 } else { GAP.saturating_add(genesis.created.0.saturating_sub(end.time.0)) };
     let least =
         end.height.get().saturating_add(gap).max(above.map_or(0, |above| above.get().saturating_add(1)));
     let height = least.checked_next_multiple_of(genesis.parameters.checkpoint_every).map(Seq::new);

@@ -2,7 +2,6 @@
 
 use crate::leaves::{Leaves, Lookup, prefixed};
 use quorate_state::tree::Changes;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::roles::{DEFAULT, Grant, KeyRange, Rights, Role, RoleKey, RoleNames, RoleRecord};
 use quorate_types::{KeyRecord, PublicKey, StateKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,8 +10,7 @@ use std::sync::Arc;
 
 /// The first key of the client that has `key`.
 pub(crate) fn first_key(leaves: &impl Lookup, key: PublicKey) -> PublicKey {
-    let record = leaves.leaf(&StateKey::KeyRecord(key)).filter(|_| !mutant(Mutant::RolesOfLatestKey));
-    record.map_or(key, |leaf| {
+    leaves.leaf(&StateKey::KeyRecord(key)).map_or(key, |leaf| {
         KeyRecord::from_bytes(leaf).expect("execution must have written a valid key record").first
     })
 }
@@ -32,9 +30,6 @@ pub(crate) fn role_in(leaves: &Leaves, name: &str) -> Role {
     let Some(record) = leaves.at(&RoleKey::Role(name).to_bytes()).map(read_role) else {
         return Role::unchanged(name);
     };
-    if mutant(Mutant::EmptyDefaultAllowsAll) && record.grants == 0 {
-        return Role::new(name, record.budget, Role::unchanged(name).grants);
-    }
     let prefix = RoleKey::grants_of(name);
     let grants = prefixed(leaves, &prefix, &[]).map(|(key, _)| Grant::from_bytes(&key[prefix.len()..]));
     let grants = grants.collect::<Result<_, _>>().expect("execution must have written valid grants");
@@ -75,8 +70,7 @@ impl Ranges {
 
     /// Whether a range has `key`, whose head is `head`.
     fn contain(&self, key: &[u8], head: u64) -> bool {
-        let is_before = |to: &[u8]| key < to || (mutant(Mutant::RangeIncludesEnd) && key == to);
-        self.candidate(key, head).is_some_and(|held| held.to.as_deref().is_none_or(is_before))
+        self.candidate(key, head).is_some_and(|held| held.to.as_deref().is_none_or(|to| key < to))
     }
 
     /// The only range that can have `key`, whose head is `head`.

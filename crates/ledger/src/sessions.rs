@@ -14,7 +14,6 @@
 use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
 use quorate_types::layout::Writer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::rules::ExtraSessions;
 use quorate_types::{
     LedgerTime, Number, NumberState, Parameters, PublicKey, RuleSet, SessionId, SessionLeaf, StateKey,
@@ -216,9 +215,6 @@ impl Sessions {
     /// Writes all changes to the state.
     pub(crate) fn write_to(self, block: &mut BlockState<'_>) {
         for ((sender, id), leaf) in self.touched {
-            if mutant(Mutant::SessionsOutsideState) {
-                continue;
-            }
             let key = StateKey::Session(sender, id).to_bytes();
             if leaf.is_some() || block.get(&key).is_some() {
                 block.set(key, leaf.map(|leaf| leaf.to_bytes()));
@@ -241,11 +237,6 @@ impl Sessions {
 /// Marks `number` as used, and advances `leaf.low` to the lowest unused number. `number` must be in
 /// the window.
 fn use_number(leaf: &mut SessionLeaf, number: Number) {
-    if mutant(Mutant::RememberLastNumberOnly) {
-        // This deliberate bug remembers only the last number, so skipped numbers can never be used.
-        (leaf.low, leaf.used) = (number.next(), Vec::new());
-        return;
-    }
     let offset = usize::try_from(number.above(leaf.low))
         .expect("a number must be less than 1,024 above the start of its window");
     let byte = offset / 8;

@@ -99,8 +99,6 @@ mod facts;
 mod flow;
 mod input;
 mod measured;
-#[cfg(feature = "mutants")]
-mod mistakes;
 mod monitor;
 mod normal;
 mod outbox;

@@ -9,7 +9,6 @@ use crate::flow::Post;
 use crate::flow::copies::Copies;
 use crate::verdict::Evidence;
 use quorate_crypto::HashedBatch;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, Digest, Epoch, Fetch, Message, Monotonic, Record, ReplicaId, Reservation, Seq,
@@ -271,11 +270,8 @@ pub fn release<L: Log>(log: &mut L, mut outboxes: Vec<Outbox>) -> Result<Release
         released.note(&outbox.records);
         released.effects.extend(outbox.effects);
     }
-    if urgent && !mutant(Mutant::SendBeforeSync) {
-        match log.sync() {
-            Err(_) if mutant(Mutant::IgnoreFailedSync) => {}
-            synced => synced?,
-        }
+    if urgent {
+        log.sync()?;
     }
     Ok(released)
 }

@@ -5,7 +5,6 @@ use crate::recovery::catching_up::Shortcut;
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{CheckedMessage, Signer};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     Digest, Fetch, Monotonic, Now, ReplicaId, Seq, SignedStatement, Status, Suspicion, View, limits,
@@ -124,7 +123,7 @@ impl<S: Signer> Replica<S> {
         if is_proposal(&message) && queue.iter().filter(|held| is_proposal(held)).count() >= most_proposals {
             return Verdict::Ignored(Ignored::TooFarAhead);
         }
-        if queue.len() >= limits::FUTURE_MESSAGES_PER_PEER && !mutant(Mutant::KeepAllFutureMessages) {
+        if queue.len() >= limits::FUTURE_MESSAGES_PER_PEER {
             queue.pop_front();
             hit("a message of the future is dropped");
         }

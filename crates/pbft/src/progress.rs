@@ -150,10 +150,4 @@ impl Progress {
             "the stable checkpoint {stable} may be above the last executed slot {executed} only during a catch-up"
         );
     }
-
-    /// Injected bug m24: rolls execution back to `seq`.
-    #[cfg(feature = "mutants")]
-    pub(crate) fn roll_back(&mut self, seq: Seq) {
-        (self.executed, self.committed) = (seq, seq);
-    }
 }

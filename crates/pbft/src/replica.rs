@@ -20,7 +20,6 @@ use crate::timers::{Timer, Timers};
 use crate::verdict::{Evidence, Ignored, Verdict};
 use crate::view::view_state::ViewState;
 use quorate_crypto::{CheckedMessage, Signer, Verified};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     CheckpointProof, Digest, Epoch, LedgerTime, Monotonic, Now, Parameters, PublicKey, Quorums, ReplicaId,
     Seq, StatementKind, View, limits,
@@ -382,13 +381,9 @@ impl<S: Signer> Replica<S> {
     /// attested, including in earlier runs and earlier epochs. It must stop answering reads once it
     /// has executed the last block of its epoch.
     fn may_serve_read_index(&self) -> bool {
-        let remembers =
-            self.progress.executed() >= self.read_index_floor || mutant(Mutant::AttestAfterRestart);
-        let goes_on = self.closes.is_none_or(|last| self.progress.executed() < last)
-            || mutant(Mutant::ReportEndedEpoch);
-        (self.can_vote() || (self.role.is_standby() && mutant(Mutant::CountStandbyMark)))
-            && remembers
-            && goes_on
+        let remembers = self.progress.executed() >= self.read_index_floor;
+        let goes_on = self.closes.is_none_or(|last| self.progress.executed() < last);
+        self.can_vote() && remembers && goes_on
     }
 
     fn phase(&self) -> Phase {

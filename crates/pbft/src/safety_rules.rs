@@ -37,7 +37,6 @@
 
 use crate::outbox::Outbox;
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Digest, Epoch, LedgerId, Record, ReplicaId, Reservation, Seq, SignedStatement, Statement, StatementKind,
     View,
@@ -144,7 +143,6 @@ impl<S: Signer> SafetyRules<S> {
     /// vote there without logging it.
     pub(crate) fn abstains(&self, view: View, seq: Seq) -> bool {
         self.inherited.is_some_and(|inherited| inherited.reaches(view, seq))
-            && !mutant(Mutant::PrepareReservedSlots)
     }
 
     /// D7: whether `signed` may be missing from the log although this replica sent it before a
@@ -169,15 +167,10 @@ impl<S: Signer> SafetyRules<S> {
             Statement::PrePrepare { view, seq, digest }
             | Statement::Prepare { view, seq, digest }
             | Statement::Commit { view, seq, digest } => {
-                let open = (self.open && *view == self.view)
-                    || mutant(Mutant::VoteAfterViewChange)
-                    || mutant(Mutant::AcceptOldNewView);
+                let open = self.open && *view == self.view;
                 let earlier = self.votes.get(&(*seq, statement.kind()));
                 let executed = self.executed.get(seq);
-                let reserved = statement.kind() != StatementKind::Commit
-                    && !(statement.kind() == StatementKind::PrePrepare
-                        && mutant(Mutant::KeepPrimaryAfterRestart))
-                    && self.abstains(*view, *seq);
+                let reserved = statement.kind() != StatementKind::Commit && self.abstains(*view, *seq);
                 if !open {
                     Some(format!(
                         "N10: this replica must not vote in view {view}: it may vote only in view {}, once that view has begun",
@@ -206,7 +199,7 @@ impl<S: Signer> SafetyRules<S> {
             }
             Statement::ViewChange { view, .. } => {
                 let earlier = self.view_change.as_ref().and_then(|earlier| earlier.statement.view());
-                if earlier >= Some(*view) && !mutant(Mutant::RebuildViewChange) {
+                if earlier >= Some(*view) {
                     return Some(format!(
                         "V2: this replica has signed a VIEW-CHANGE for view {view} or a later one"
                     ));
@@ -255,11 +248,7 @@ impl<S: Signer> SafetyRules<S> {
 
     /// V8: allows voting in `view`, whose NEW-VIEW has been accepted.
     pub(crate) fn open(&mut self, view: View) {
-        assert!(
-            view >= self.view || mutant(Mutant::AcceptOldNewView),
-            "a replica must not go to view {view} after view {}",
-            self.view
-        );
+        assert!(view >= self.view, "a replica must not go to view {view} after view {}", self.view);
         self.view = view;
         self.open = true;
     }

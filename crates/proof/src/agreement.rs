@@ -2,7 +2,6 @@
 
 use crate::trust::TrustRoot;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Digest, Epoch, LedgerId, ReplicaId, Seq, Signature, layout::Writer};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,8 +79,7 @@ impl Agreement {
 
     /// Whether f + 1 members have signed the answer with this hash.
     pub fn is_agreed(&self, trust: &TrustRoot, answer: &Digest) -> bool {
-        let needed = if mutant(Mutant::OneMemberAgrees) { 1 } else { trust.members().quorums().weak() };
-        self.signers_of(trust, answer).count() >= needed
+        self.signers_of(trust, answer).count() >= trust.members().quorums().weak()
     }
 
     /// Whether f + 1 members have signed this answer for exactly the block `least`.

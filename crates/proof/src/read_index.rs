@@ -3,7 +3,6 @@
 
 use crate::trust::TrustRoot;
 use quorate_crypto::{Claim, Ed25519Verifier, Rule, Verifier};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Epoch, LedgerId, ReplicaId, Seq, Signature, layout::Writer};
 use std::collections::BTreeMap;
 
@@ -42,7 +41,7 @@ impl ReadMark {
         let Some(member) = members.get(self.member).filter(|_| self.epoch == members.epoch()) else {
             return false;
         };
-        if !members.counts(self.member) && !mutant(Mutant::CountStandbyMark) {
+        if !members.counts(self.member) {
             return false;
         }
         let message = Self::signed_bytes(&trust.ledger(), self.epoch, nonce, self.executed);

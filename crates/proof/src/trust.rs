@@ -5,7 +5,6 @@ use quorate_crypto::{
     Claim, Ed25519Verifier, KeyError, Rule, Verifier, check_public_key, genesis_ledger_id, header_hash,
     members_hash, public_key_to_text,
 };
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     BlockCertificate, CertificateKind, Digest, Epoch, Genesis, Handover, Header, LedgerId, MemberSet,
     Members, NamedKey, PublicKey, ReplicaId, Seq, genesis::GenesisError,
@@ -346,7 +345,7 @@ impl TrustRoot {
         let mut signers = Vec::new();
         for (signer, signature) in certificate.signatures.iter().take(usize::from(members.count())) {
             if let Some(member) = members.get(*signer)
-                && (members.counts(*signer) || mutant(Mutant::CountStandbyAttest))
+                && members.counts(*signer)
                 && seen.insert(*signer)
             {
                 signers.push(*signer);

@@ -13,7 +13,6 @@ mod leases;
 pub(crate) mod ledger;
 mod limits;
 mod metrics;
-mod mutants;
 mod patience;
 mod queue;
 mod receipts;
@@ -217,9 +216,6 @@ impl Store {
     /// If no quorum answers within 7 s, or the store has stopped.
     pub async fn current(&self) -> Result<Snapshot, Error> {
         self.shared.running()?;
-        if mutants::is_on(mutants::NO_BARRIER) {
-            return Ok(self.shared.mirror.latest());
-        }
         let reached = timeout(REQUEST_TIMEOUT, self.shared.barrier()).await;
         self.shared.running()?;
         match reached {

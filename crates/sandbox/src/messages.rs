@@ -8,7 +8,6 @@ use crate::run::Entry;
 use crate::{Call, Contract, Ending, EngineFailure, Outcome, State};
 use quorate_types::contracts::{CallContext, DEAF_OUTPUT};
 use quorate_types::limits::MAX_APP_BYTES;
-use quorate_types::mutants::{Mutant, mutant};
 use std::sync::Arc;
 
 /// The code of a contract, or the text that says why the signer cannot reach it.
@@ -57,7 +56,6 @@ pub fn run_call(
         outcome.fuel += step.fuel;
         match step.ending {
             Ending::Committed(_) => {}
-            _ if mutant(Mutant::IgnoreFailedMessage) => {}
             Ending::Refused(why) => outcome.ending = refusal(&to, &why),
             Ending::Failed(fault) if fault.is_limit() => outcome.ending = Ending::Failed(fault),
             Ending::Failed(fault) => outcome.ending = refusal(&to, fault.to_string().as_bytes()),

@@ -16,6 +16,7 @@
 //! - [`adversary`] makes Byzantine replicas. Each behaviour has its own file.
 //! - [`worst`] searches for the faulty members that make honest clients wait longest.
 //! - [`twins`] runs two copies of some members, under scripted partitions.
+//! - [`mutants`] switches deliberate bugs on, in a copy of the sources that has them.
 //! - [`Costs`] sets the simulated time needed to process a signature, a message or a transaction.
 //!   With these costs, a run estimates the throughput of a cluster of any size.
 //! - [`checkers`] check the safety and liveness properties. Each file covers one topic.
@@ -34,7 +35,6 @@ mod imitations;
 mod kills;
 mod link;
 mod market;
-#[cfg(feature = "mutants")]
 pub mod mutants;
 mod partitions;
 mod random;

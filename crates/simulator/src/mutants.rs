@@ -1,12 +1,30 @@
-//! Lists the mutants (deliberately injected bugs) that seeds must detect, and prints how many seeds
-//! it takes to detect each.
+//! Mutants are deliberate bugs that the tests must detect. The sources have none: `.ci/full mutants` puts those
+//! of `tests/mutants/table.toml` into a copy. This module switches them on there, and says which seeds suit each.
+
+mod list;
 
 use crate::seed::{Failure, Report};
 use crate::{
     run_contracts_seed, run_greedy_seed, run_pair_seed, run_reopening_seed, run_roles_seed, run_seed,
 };
-use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
+
+pub use list::Mutant;
+
+/// Whether this build has the mutants. The table changes this, and [`activate`].
+pub const BUILT_IN: bool = false;
+
+/// What to do if a mutant is wanted, but the build has none.
+pub const NOT_BUILT_IN: &str =
+    "this build has no mutants: run `.ci/full mutants`, which builds them in target/mutants";
+
+/// Switches `mutant` on for the replicas that run on the current thread. `None` switches all mutants off.
+///
+/// # Panics
+/// If a mutant is named, but the build has none.
+pub fn activate(mutant: Option<Mutant>) {
+    assert!(mutant.is_none(), "{NOT_BUILT_IN}");
+}
 
 /// Random simulator runs cannot detect these mutants, because the mutants violate none of the
 /// properties that such runs check, or do so only at a very rare moment. Scripted scenarios and unit

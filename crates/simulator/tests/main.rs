@@ -7,7 +7,6 @@ mod gateways;
 mod greedy;
 mod known_failures;
 mod liveness;
-#[cfg(feature = "mutants")]
 mod mutants;
 mod pairs;
 mod parallel;

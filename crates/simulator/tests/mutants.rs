@@ -1,23 +1,21 @@
-//! Checks that each mutant (a deliberately injected bug) is detected: either a scenario's output
-//! changes, or a seed violates a property. The unmodified code passes the same tests.
-//!
-//! `cargo test --workspace --test simulations -- --ignored mutants::`
+//! For each mutant (a deliberate bug), the script or the seed that detects it. This module checks that the unmodified
+//! code passes them. [`caught`] checks that they fail with the mutant.
+
+mod caught;
 
 use crate::known_failures::{
     censored, epochs, expiry, memory, removed_keys, reopening, short_views, state_store, transfer, world,
 };
-use crate::{terms, worst};
+use crate::{parallel, terms, worst};
 use quorate_crypto::{
     Cache, Claim, Ed25519Signer, Ed25519Verifier, HashedBatch, Rule, Signer, null_batch_digest,
 };
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
 use quorate_proof::{Agreement, SignedAnswer, TrustRoot};
-use quorate_simulator::draw::Draw;
-use quorate_simulator::mutants::{OF_CONTRACTS, OF_PAIRS, OF_ROLES, OF_TRADES, run_against};
+use quorate_simulator::mutants::{Mutant, run_against};
 use quorate_simulator::{run_seed, scenario};
 use quorate_storage::{BlockStore, Disk, SimulatedDisk, StateStore};
-use quorate_types::mutants::{Mutant, activate};
 use quorate_types::{
     Batch, Digest, Epoch, Genesis, GenesisMember, LedgerId, LedgerTime, Message, NamedKey, Notice,
     Parameters, Quorums, RegistryMode, ReplicaId, Seq, Statement, Status, Suspicion, View, limits,
@@ -342,7 +340,7 @@ type Test = fn() -> bool;
 /// Pairs each mutant with the test that detects it. `NullBatchIsEmptyBatch` does not change how a
 /// cluster behaves, so no simulation can detect that mutant. Its test is therefore a copy of a unit
 /// test in `crypto/src/digest/tests.rs`.
-const MUTANTS: &[(Mutant, Test)] = &[
+const SCRIPTS: &[(Mutant, Test)] = &[
     (Mutant::CountPrimaryPrepare, || scenario_holds("n5-primary-prepare-does-not-count")),
     (Mutant::ReproposeLowestView, || scenario_holds("v7-highest-view-wins")),
     (Mutant::PrepareWithoutBatch, || scenario_holds("v9-no-prepare-without-the-batch")),
@@ -421,158 +419,74 @@ const MUTANTS: &[(Mutant, Test)] = &[
     }),
 ];
 
+/// Each row has a mutant, a seed of the kind that suits it, and the property that the seed then violates.
+const SEEDS: &[(Mutant, u64, &str)] = &[
+    (Mutant::CountViewChangeMessages, 230, "S9 committed slots stay"),
+    (Mutant::BlameForNewestRequest, 174, "L3 no needless view change"),
+    (Mutant::RebuildViewChange, 3, "S6 one vote"),
+    (Mutant::IgnoreFailedSync, 20, "D durable before sent"),
+    (Mutant::AcceptDamagedLog, 1_054, "D4 damage is no torn tail"),
+    (Mutant::SessionsOutsideState, 21, "L1 progress"),
+    (Mutant::RememberLastNumberOnly, 0, "S11 reference ledger"),
+    (Mutant::RollBackInNewView, 1, "S2 order"),
+    (Mutant::SkipFirstSlot, 222, "L4 changes take effect"),
+    (Mutant::AcceptPartialReproposals, 544, "S9 committed slots stay"),
+    (Mutant::LocalCheckpointBeforeExecution, 16, "S12 local checkpoint is executed"),
+    (Mutant::AcceptUncertifiedBlock, 354, "S5 certificate"),
+    (Mutant::InstallBlocksFirst, 587, "D4 stored data is readable"),
+    (Mutant::UnsignedEpoch, 0, "S18 one domain"),
+    (Mutant::UnsignedLedger, 0, "S18 one domain"),
+    (Mutant::VoteAfterLostDisk, 111, "S16 silent after lost votes"),
+    (Mutant::UnlimitedRepair, 1_278, "M5 repair within its budget"),
+    (Mutant::CheckClockOfReproposals, 207, "L1 progress"),
+    (Mutant::AttestBeforeDurable, 2, "D durable before sent"),
+    (Mutant::ShowVoidAsOutcome, 31, "S14 outcome"),
+    (Mutant::NewViewWithoutBatch, 7, "D durable before sent"),
+    (Mutant::SuspectOldVotes, 531, "L1 progress"),
+    (Mutant::ConstantTimeout, 0, "L1 progress"),
+    (Mutant::CountStandbyAttest, 0, "P3 a standby sends no statement"),
+    (Mutant::CountStandbyMark, 0, "X1 current reads"),
+    (Mutant::ReserveInPair, 0, "L1 progress"),
+    (Mutant::AbdicateInPair, 0, "P2 one view"),
+    (Mutant::AwaitStandbyHello, 20, "L5 the primary commits alone"),
+    (Mutant::RotatePairPrimary, 0, "P3 a standby sends no statement"),
+    (Mutant::AttestBeforeStored, 0, "P4 on both disks"),
+    (Mutant::IgnoreOwnCheckpoint, 317, "P5 no false alarm"),
+    (Mutant::HandOverAlone, 0, "P7 the next primary has every block"),
+    (Mutant::DropInSilence, 0, "L6 quiet end"),
+    (Mutant::OneQueueForAllKeys, 8, "L7 bounded wait"),
+    (Mutant::HandOverEverything, 8, "L7 bounded wait"),
+    (Mutant::ResendAtOnce, 249, "L8 no false suspicion"),
+    (Mutant::RolesOfLatestKey, 0, "S11 reference ledger"),
+    (Mutant::RangeIncludesEnd, 0, "S11 reference ledger"),
+    (Mutant::CheckFirstOperation, 0, "S11 reference ledger"),
+    (Mutant::FreeFailures, 0, "S11 reference ledger"),
+    (Mutant::EmptyDefaultAllowsAll, 0, "S11 reference ledger"),
+    (Mutant::ChargeVoid, 0, "S11 reference ledger"),
+    (Mutant::IgnoreFuelDebt, 0, "S11 reference ledger"),
+    (Mutant::RunPausedContract, 0, "S11 reference ledger"),
+    (Mutant::ReplaceAnyModule, 0, "S11 reference ledger"),
+    (Mutant::IgnoreFailedMessage, 0, "S11 reference ledger"),
+    (Mutant::MessageWithoutRight, 0, "S11 reference ledger"),
+    (Mutant::ClientOfIsItself, 0, "S11 reference ledger"),
+];
+
+/// D4: a seed whose clients write values that pass for frames if recovery ignores the salt.
+const IMITATED_FRAMES: u64 = 1_903;
+
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
-fn every_mistake_is_detected() {
-    let mut survivors = Vec::new();
-    for (mutant, test) in MUTANTS {
-        activate(None);
-        assert!(test(), "the unmodified code fails the test of {mutant:?}");
-        activate(Some(*mutant));
-        if test() {
-            survivors.push(*mutant);
-        }
-        activate(None);
-    }
-    assert!(survivors.is_empty(), "unnoticed: {survivors:?}");
+fn the_unmodified_code_passes_the_scripts() {
+    parallel::map(SCRIPTS, |(mutant, test)| {
+        assert!(test(), "the unmodified code fails the test of {mutant:?}")
+    });
 }
 
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
-fn seeds_detect_messages_that_are_not_durable() {
-    assert!(seeds_hold());
-    for mutant in [Mutant::SendBeforeSync, Mutant::ForgetViewChange] {
-        activate(Some(mutant));
-        assert!(!seeds_hold(), "{mutant:?} goes unnoticed");
-        activate(None);
-    }
-}
-
-/// D4: the values of simulated clients pass for frames if recovery ignores the salt.
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn imitated_frames_stop_a_log_without_its_salt() {
-    let notices = |seed: &u64| {
-        activate(Some(Mutant::IgnoreSalt));
-        let failure = run_seed(*seed).err();
-        activate(None);
-        failure.is_some_and(|failure| failure.violation.what.contains("in a part that was synced"))
-    };
-    // The search begins at a seed that once showed the violation.
-    let mut seeds = (1_903..4_903).filter(|seed| Draw::of(*seed).workload.imitations > 0);
-    let seed = seeds.find(notices).expect("some client imitates a frame at the right offset");
-    println!("seed {seed} detects IgnoreSalt");
-    assert!(run_seed(seed).is_ok(), "the unmodified code passes seed {seed}");
-}
-
-/// V6: the progress check must detect a mutant whose view timeout never doubles. With that mutant,
-/// clients on a slow network get no answers.
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn the_healing_phase_notices_timeouts_that_do_not_double() {
-    let notices = |seed: &u64| {
-        activate(Some(Mutant::ConstantTimeout));
-        let failed = catch_unwind(|| run_seed(*seed).err().map(|failure| failure.violation.property));
-        activate(None);
-        failed.is_ok_and(|property| property == Some("L1 progress"))
-    };
-    let seed = (0..300).find(notices).expect("some seed needs longer timeouts");
-    assert!(run_seed(seed).is_ok(), "the unmodified code passes seed {seed}");
-}
-
-/// Section P: each mistake in a pair violates the property that stands against it.
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn seeds_detect_the_mistakes_of_a_pair() {
-    let expected = [
-        (Mutant::CountStandbyAttest, 0, "P3 a standby sends no statement"),
-        (Mutant::CountStandbyMark, 0, "X1 current reads"),
-        (Mutant::ReserveInPair, 0, "L1 progress"),
-        (Mutant::AbdicateInPair, 0, "P2 one view"),
-        (Mutant::AwaitStandbyHello, 20, "L5 the primary commits alone"),
-        (Mutant::RotatePairPrimary, 0, "P3 a standby sends no statement"),
-        (Mutant::AttestBeforeStored, 0, "P4 on both disks"),
-        (Mutant::IgnoreOwnCheckpoint, 317, "P5 no false alarm"),
-        (Mutant::HandOverAlone, 0, "P7 the next primary has every block"),
-    ];
-    assert_eq!(expected.map(|(mutant, ..)| mutant), OF_PAIRS);
-    assert_seeds_detect(&expected);
-}
-
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn seeds_detect_the_mistakes_that_have_no_script() {
-    assert_seeds_detect(&[
-        (Mutant::CountViewChangeMessages, 230, "S9 committed slots stay"),
-        (Mutant::BlameForNewestRequest, 174, "L3 no needless view change"),
-        (Mutant::RebuildViewChange, 3, "S6 one vote"),
-        (Mutant::IgnoreFailedSync, 20, "D durable before sent"),
-        (Mutant::AcceptDamagedLog, 1_054, "D4 damage is no torn tail"),
-        (Mutant::SessionsOutsideState, 21, "L1 progress"),
-        (Mutant::RememberLastNumberOnly, 0, "S11 reference ledger"),
-        (Mutant::RollBackInNewView, 1, "S2 order"),
-        (Mutant::SkipFirstSlot, 222, "L4 changes take effect"),
-        (Mutant::AcceptPartialReproposals, 544, "S9 committed slots stay"),
-        (Mutant::LocalCheckpointBeforeExecution, 16, "S12 local checkpoint is executed"),
-        (Mutant::AcceptUncertifiedBlock, 354, "S5 certificate"),
-        (Mutant::InstallBlocksFirst, 587, "D4 stored data is readable"),
-        (Mutant::UnsignedEpoch, 0, "S18 one domain"),
-        (Mutant::UnsignedLedger, 0, "S18 one domain"),
-        (Mutant::VoteAfterLostDisk, 111, "S16 silent after lost votes"),
-        (Mutant::UnlimitedRepair, 1_278, "M5 repair within its budget"),
-        (Mutant::CheckClockOfReproposals, 207, "L1 progress"),
-        (Mutant::AttestBeforeDurable, 2, "D durable before sent"),
-        (Mutant::ShowVoidAsOutcome, 31, "S14 outcome"),
-        (Mutant::NewViewWithoutBatch, 7, "D durable before sent"),
-        (Mutant::SuspectOldVotes, 531, "L1 progress"),
-    ]);
-}
-
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn greedy_seeds_detect_a_mistake_for_each_of_their_properties() {
-    assert_seeds_detect(&[
-        (Mutant::DropInSilence, 0, "L6 quiet end"),
-        (Mutant::OneQueueForAllKeys, 8, "L7 bounded wait"),
-        (Mutant::HandOverEverything, 8, "L7 bounded wait"),
-        (Mutant::ResendAtOnce, 249, "L8 no false suspicion"),
-    ]);
-}
-
-/// Each row has a mutant, a seed that once showed its violation, and the property. Later seeds stand in
-/// for that one if a change to the simulator makes it draw something else.
-fn assert_seeds_detect(expected: &[(Mutant, u64, &str)]) {
-    let mut survivors = Vec::new();
-    for &(mutant, first, property) in expected {
-        let notices = |seed: &u64| {
-            activate(Some(mutant));
-            let failed =
-                catch_unwind(|| run_against(mutant, *seed).err().map(|failure| failure.violation.property));
-            activate(None);
-            failed.is_ok_and(|failed| failed == Some(property))
-        };
-        let Some(seed) = (first..first + 500).find(notices) else {
-            survivors.push(mutant);
-            continue;
-        };
-        println!("seed {seed} detects {mutant:?}");
-        assert!(run_against(mutant, seed).is_ok(), "the unmodified code passes seed {seed}");
-    }
-    assert!(survivors.is_empty(), "unnoticed: {survivors:?}");
-}
-
-/// A11 to A15, W2 to W8: the reference ledger notices each mistake in roles, budgets and contracts.
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn seeds_detect_the_mistakes_of_roles_budgets_and_contracts() {
-    for mutant in OF_ROLES.into_iter().chain(OF_CONTRACTS).chain(OF_TRADES) {
-        let notices = |seed: &u64| {
-            activate(Some(mutant));
-            let failure = run_against(mutant, *seed).err();
-            activate(None);
-            failure.is_some_and(|failure| failure.violation.property == "S11 reference ledger")
-        };
-        let seed = (0..200).find(notices).unwrap_or_else(|| panic!("{mutant:?} goes unnoticed"));
-        assert!(run_against(mutant, seed).is_ok(), "the unmodified code passes seed {seed}");
-    }
+fn the_unmodified_code_passes_the_seeds() {
+    assert!(seeds_hold() && run_seed(IMITATED_FRAMES).is_ok());
+    parallel::map(SEEDS, |&(mutant, seed, _)| {
+        assert!(run_against(mutant, seed).is_ok(), "the unmodified code fails seed {seed} of {mutant:?}");
+    });
 }

@@ -59,7 +59,6 @@ fn longest_gap(members: u16, checkpoint_every: u64, absent: &[(u16, Absence)], v
     longest
 }
 
-#[cfg(feature = "mutants")]
 pub(crate) fn a_member_that_is_down_costs_little() -> bool {
     longest_gap(4, 128, &[(1, Absence::Down)], 2) <= 250
 }
@@ -67,7 +66,7 @@ pub(crate) fn a_member_that_is_down_costs_little() -> bool {
 #[test]
 fn v16_a_rotation_is_short_also_past_absent_members() {
     use Absence::{Declines, Down, Learner};
-    let cases: [(u16, &[(u16, Absence)], u64); 7] = [
+    let cases: [(u16, &[_], u64); 7] = [
         (4, &[], 3),
         (4, &[(1, Down)], 3),
         (4, &[(1, Learner)], 3),

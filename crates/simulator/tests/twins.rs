@@ -72,36 +72,3 @@ fn more_than_f_twins_fork_the_ledger_and_are_convicted() {
     }
     assert!(forks > 0, "no run forked the ledger");
 }
-
-#[cfg(feature = "mutants")]
-mod mutants {
-    use super::*;
-    use quorate_types::mutants::{Mutant, activate};
-    use std::panic::catch_unwind;
-
-    /// Runs up to `most` scenarios until one detects `mutant`. Returns how many ran and which
-    /// property failed. A failure counts as a detection only if the same scenario passes with the
-    /// mutant switched off.
-    fn scenarios_to_kill(mutant: Mutant, most: u64) -> Option<(u64, &'static str)> {
-        let walk = Walk::default();
-        (0..most).find_map(|place| {
-            let scenario = walk.scenario(place);
-            activate(Some(mutant));
-            let failed = catch_unwind(|| run(&scenario, place));
-            activate(None);
-            let Ok(Err(failure)) = failed else { return None };
-            let passes = catch_unwind(|| run(&scenario, place).is_ok()).unwrap_or(false);
-            passes.then_some((place + 1, failure.violation.property))
-        })
-    }
-
-    #[test]
-    #[ignore = "slow: `.ci/run slow` runs it"]
-    fn twins_notice_mistakes() {
-        for mutant in [Mutant::IgnoreVotedDigest, Mutant::VoteAfterViewChange] {
-            let kill = scenarios_to_kill(mutant, 300);
-            println!("{mutant:?}: {kill:?}");
-            assert!(kill.is_some(), "{mutant:?} goes unnoticed");
-        }
-    }
-}

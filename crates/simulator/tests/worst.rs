@@ -13,7 +13,6 @@ fn replay(path: &Path) -> Verdict {
     play(&serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap())
 }
 
-#[cfg(feature = "mutants")]
 pub(crate) fn stays_within_limits(name: &str) -> bool {
     replay(&directory().join(format!("{name}.json"))).excess().is_none()
 }
@@ -26,18 +25,4 @@ fn v14_no_stored_plan_exceeds_a_limit() {
     for (path, verdict) in paths.iter().zip(parallel::map(&paths, |path| replay(path))) {
         assert_eq!(verdict.excess(), None, "{}: {verdict:?}", path.display());
     }
-}
-
-#[cfg(feature = "mutants")]
-#[test]
-#[ignore = "slow: `.ci/run slow` runs it"]
-fn the_search_finds_and_shrinks_a_plan_against_a_mutant() {
-    use quorate_types::mutants::{Mutant, activate};
-
-    activate(Some(Mutant::IgnoreBlockTime));
-    let mut search = quorate_simulator::worst::Search::new(4, 1, play);
-    let finding = (0..100).find_map(|_| search.step()).expect("a primary freezes ledger time");
-    activate(None);
-    assert_eq!(Vec::from_iter(finding.plan.tactics()), ["backdate"]);
-    assert_eq!(play(&finding.plan).excess(), None);
 }

@@ -7,7 +7,6 @@ pub mod slices;
 
 use crate::store::StoredState;
 use quorate_crypto::sparse::parts::{MAX_DEPTH, hash_of, part_with, root_of};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     BlockCertificate, Digest, Header, Message, Seq, StatePart, StateParts, StateSlice, limits,
 };
@@ -143,9 +142,6 @@ pub struct Assembly {
     held: BTreeSet<usize>,
     /// Maps each incomplete part to the key hash where the part's next slice begins.
     missing: BTreeMap<usize, Digest>,
-    /// Whether invalid leaves were accepted. Only the injected bug [`Mutant::AcceptOtherStatePart`]
-    /// can cause this.
-    spoiled: bool,
 }
 
 impl Assembly {
@@ -158,14 +154,10 @@ impl Assembly {
         if root_of(&parts) != Some(header.state_root) {
             return Err(TransferError::OtherRoot);
         }
-        Ok(Self::empty(header.height, parts))
-    }
-
-    fn empty(height: Seq, parts: Vec<StatePart>) -> Self {
         let depth = parts.len().trailing_zeros() as usize;
         let wanted = (0..parts.len()).filter(|index| parts[*index] != StatePart::Empty);
         let missing = wanted.map(|index| (index, slices::start_of(depth, index))).collect();
-        Self { height, parts, held: BTreeSet::new(), missing, spoiled: false }
+        Ok(Self { height: header.height, parts, held: BTreeSet::new(), missing })
     }
 
     /// The height of the last block applied to the state.
@@ -226,13 +218,10 @@ impl Assembly {
         Ok(())
     }
 
-    fn compare(&mut self, index: usize, found: Option<Digest>) -> Result<(), TransferError> {
+    fn compare(&self, index: usize, found: Option<Digest>) -> Result<(), TransferError> {
         let expected = self.parts.get(index).ok_or(TransferError::NoSuchPart(index))?;
         if found != Some(hash_of(expected)) {
-            if !mutant(Mutant::AcceptOtherStatePart) {
-                return Err(TransferError::OtherPart(index));
-            }
-            self.spoiled = true;
+            return Err(TransferError::OtherPart(index));
         }
         Ok(())
     }
@@ -251,7 +240,7 @@ impl Assembly {
     /// Fails like [`Assembly::new`]. A failure leaves the assembly unchanged.
     pub fn retarget(&mut self, header: &Header, parts: Vec<StatePart>) -> Result<(), TransferError> {
         let mut next = Self::new(header, parts)?;
-        if next.depth() == self.depth() && !self.spoiled {
+        if next.depth() == self.depth() {
             for &index in &self.held {
                 if hash_of(&self.parts[index]) == hash_of(&next.parts[index]) {
                     next.complete(index);
@@ -275,17 +264,6 @@ impl Assembly {
     /// Whether the replica has all parts.
     pub fn is_complete(&self) -> bool {
         self.missing.is_empty()
-    }
-
-    /// Discards the progress of the transfer if an invalid part was accepted. Returns `true` after
-    /// a reset. Only the injected bug [`Mutant::AcceptOtherStatePart`] can cause an invalid part to
-    /// be accepted.
-    pub fn reset_if_spoiled(&mut self) -> bool {
-        let spoiled = self.spoiled;
-        if spoiled {
-            *self = Self::empty(self.height, std::mem::take(&mut self.parts));
-        }
-        spoiled
     }
 }
 

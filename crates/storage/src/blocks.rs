@@ -36,7 +36,6 @@ use crate::state::folder::unreadable;
 use bincode::{Decode, Encode};
 use location::{BlockLocation, FrameLocation};
 use quorate_ledger::StateProof;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Block, BlockCertificate, Header, LedgerId, Seq, TransactionResult};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -218,9 +217,7 @@ impl<D: Disk> BlockStore<D> {
         // files before that point. Sync the directory first, because the previous process may have
         // replaced the base file and been killed before syncing. A power cut could otherwise bring
         // back the old base file, which refers to the removed block files.
-        if !mutant(Mutant::TrustUnsyncedNames) {
-            disk.sync_directory()?;
-        }
+        disk.sync_directory()?;
         if disk.list()?.iter().any(|name| name == DAMAGE_MARK) {
             remove_places(&mut disk)?;
             disk.remove(DAMAGE_MARK)?;

@@ -21,7 +21,6 @@ use manifest::Manifest;
 use page_files::PageFiles;
 use quorate_ledger::tree::{Tree, TreeSizes};
 use quorate_ledger::{StateProof, StoredState};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{LedgerId, Seq};
 use std::collections::BTreeSet;
 use std::io;
@@ -86,9 +85,7 @@ impl StateStore {
         let mut by_name = disk.by_name();
         // The previous process may have been killed after replacing the manifest but before syncing
         // the directory. Sync it now, or a power cut could bring back the old manifest (D4).
-        if !mutant(Mutant::TrustUnsyncedCheckpoint) {
-            by_name.sync_directory()?;
-        }
+        by_name.sync_directory()?;
         if by_name.list()?.iter().any(|name| name == DAMAGE_MARK) {
             let why =
                 by_name.read(DAMAGE_MARK).map_err(|error| unreadable("the note of the damage", error))?;
@@ -176,12 +173,7 @@ impl StateStore {
             return Ok(false);
         }
         let addresses = state.tree.addresses();
-        if !mutant(Mutant::CommitUnsyncedPages) {
-            self.pages.sync()?;
-        }
-        if mutant(Mutant::RemovePagesEarly) {
-            self.pages.remove_below(addresses.start)?;
-        }
+        self.pages.sync()?;
         let manifest = Manifest {
             height: state.height,
             header_hash: state.header_hash,

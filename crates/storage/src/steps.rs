@@ -12,7 +12,6 @@ use quorate_ledger::{
     AdmissionControl, ExecutedBlock, Fetched, Machine, StateProof, StoredState, TransferRecord,
 };
 use quorate_pbft::{Installed, ReplicaStatus};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Block, BlockCertificate, CertifiedBlock, Parameters, Seq, limits};
 use std::io;
 use std::sync::Arc;
@@ -212,13 +211,8 @@ pub fn install(
     let Fetched { header, certificate, state } = fetched;
     let proof = StateProof { header: header.clone(), certificate: certificate.clone() };
     let begin = BlockStoreRestart(proof.clone());
-    if mutant(Mutant::InstallBlocksFirst) {
-        begin_blocks(begin)?;
-        replace_state(state.clone(), proof)?;
-    } else {
-        replace_state(state.clone(), proof)?;
-        begin_blocks(begin)?;
-    }
+    replace_state(state.clone(), proof)?;
+    begin_blocks(begin)?;
     machine.install(state, &header).map_err(io::Error::other)?;
     let installed = Installed::of(&header, certificate, machine.pending_work());
     Ok((installed, machine.state().admission_control()))

@@ -5,7 +5,6 @@
 
 use crate::bytes::PublicKey;
 use crate::layout::{LayoutError, Reader, Writer};
-use crate::mutants::{Mutant, mutant};
 use crate::time::LedgerTime;
 use std::time::Duration;
 
@@ -32,11 +31,7 @@ pub fn holds_for(
     expires: LedgerTime,
     max_clock_skew: Duration,
 ) -> Duration {
-    if mutant(Mutant::TrustLeaseHoldersClock) {
-        return lasts;
-    }
-    let clocks_differ =
-        if mutant(Mutant::IgnoreClockDifference) { Duration::ZERO } else { max_clock_skew * 2 };
+    let clocks_differ = max_clock_skew * 2;
     let kept = Duration::from_millis(expires.0.saturating_sub(asked.0)).saturating_sub(clocks_differ);
     lasts.saturating_sub(margin(lasts, max_clock_skew)).min(kept)
 }

@@ -64,7 +64,6 @@
 //! Tests:
 //! - **seed**: the number that determines all random faults in one run of the simulator. The word
 //!   also stands for that run.
-//! - **mutant**: a deliberate bug, which a test switches on to show that the tests detect it.
 //!
 //! Clients:
 //! - **gateway**: the replica to which a client talks. The client need not trust its gateway.
@@ -92,7 +91,6 @@ pub mod lease;
 pub mod limits;
 pub mod members;
 pub mod message;
-pub mod mutants;
 pub mod names;
 pub mod notice;
 pub mod operation;

@@ -5,7 +5,6 @@ use crate::header::BlockCertificate;
 use crate::ids::{Epoch, ReplicaId, Seq, View};
 use crate::layout::Writer;
 use crate::message::CheckpointProof;
-use crate::mutants::{Mutant, mutant};
 use crate::quorum::{QuorumError, Quorums};
 use bincode::{Decode, Encode};
 
@@ -178,7 +177,7 @@ impl Members {
 
     fn primary_index(&self, view: View) -> u16 {
         if self.is_pair() {
-            return u16::from(mutant(Mutant::RotatePairPrimary) && self.epoch.get() % 2 == 1);
+            return 0;
         }
         let n = u64::from(self.count());
         let index = (self.epoch.get() % n + view.get() % n) % n;

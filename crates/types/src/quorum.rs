@@ -1,6 +1,5 @@
 //! Computes quorum sizes (section Q of the protocol). No other file may compute them (Q7).
 
-use crate::mutants::{Mutant, mutant};
 use std::fmt;
 
 /// The quorum sizes for a cluster of `n` members, of which `f` may be Byzantine.
@@ -78,13 +77,10 @@ impl Quorums {
         if f > most {
             return Err(QuorumError::TooManyFaults { n, f, most });
         }
-        let strong = if mutant(Mutant::FixedQuorum) { 2 * f + 1 } else { u16::midpoint(n, f) + 1 };
+        let strong = u16::midpoint(n, f) + 1;
         // Check the two properties of Q4: any two quorums share a correct member, and the correct
         // members alone can form a quorum.
-        assert!(
-            mutant(Mutant::FixedQuorum) || 2 * strong > n + f,
-            "two quorums of {strong} in n={n}, f={f} may share no correct member"
-        );
+        assert!(2 * strong > n + f, "two quorums of {strong} in n={n}, f={f} may share no correct member");
         assert!(strong <= n - f, "the correct members of n={n}, f={f} cannot form a quorum of {strong}");
         Ok(Self { n, f, strong, is_pair: false })
     }

@@ -12,7 +12,6 @@
 use crate::bytes::{Digest, LedgerId, Signature};
 use crate::ids::{Epoch, ReplicaId, Seq, View};
 use crate::layout::Writer;
-use crate::mutants::{Mutant, mutant};
 use bincode::{Decode, Encode};
 
 /// A vote that a member signs (M1). Members sign one more kind of statement, the READ-MARK, when
@@ -175,12 +174,8 @@ impl Statement {
     /// The signed bytes: domain tag ‖ 0 ‖ ledger id ‖ epoch ‖ fields (M1, docs/reference/formats.md).
     pub fn signed_bytes(&self, ledger: &LedgerId, epoch: Epoch) -> Vec<u8> {
         let mut writer = Writer::tagged(self.kind().tag());
-        if !mutant(Mutant::UnsignedLedger) {
-            writer.fixed(&ledger.0);
-        }
-        if !mutant(Mutant::UnsignedEpoch) {
-            writer.u64(epoch.get());
-        }
+        writer.fixed(&ledger.0);
+        writer.u64(epoch.get());
         match self {
             Self::PrePrepare { view, seq, digest }
             | Self::Prepare { view, seq, digest }

@@ -370,13 +370,13 @@ fn whole(turn: Turn) -> Stimulus {
     }
 }
 
-/// Activates `mutant`, a deliberate bug. Activation is per thread, so every thread that runs the
-/// core must call this function.
+/// Switches the deliberate bug `mutant` on, unless that is empty. Every thread that runs the core must call this.
+/// The sources have no mutants, so `tests/mutants/table.toml` replaces the body.
 fn activate(mutant: &'static str) {
-    #[cfg(feature = "mutants")]
-    quorate_types::mutants::activate(quorate_types::mutants::Mutant::of_id(mutant));
-    #[cfg(not(feature = "mutants"))]
-    assert!(mutant.is_empty(), "built without mutants");
+    assert!(
+        mutant.is_empty(),
+        "this build has no mutants: run `.ci/full mutants`, which builds them in target/mutants"
+    );
 }
 
 #[cfg(test)]

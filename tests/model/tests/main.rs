@@ -1,6 +1,5 @@
 //! Runs the model checker on the core, with and without deliberate mistakes.
 
-#[cfg(feature = "mutants")]
 mod mutants;
 mod rows;
 

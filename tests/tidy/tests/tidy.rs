@@ -43,7 +43,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("bench", "types crypto codec sandbox ledger storage proof client simulator test-support"),
     ("byz", "system types crypto codec proof api network node simulator"),
     ("driver", "client"),
-    ("features", "state simulator model"),
+    ("features", "state"),
     ("model", "types crypto pbft test-signer"),
     (
         "fuzz-targets",
@@ -162,6 +162,10 @@ fn nothing_banned_is_in_the_sources() {
         let catches = name == "crates/ledger/src/panics.rs";
         assert!(runs_seeds || catches || !text.contains("catch_unwind"), "catch_unwind in {name}");
         let crate_name = name.split('/').nth(1).unwrap_or_default();
+        assert!(
+            crate_name == "simulator" || !text.to_lowercase().contains("mutant"),
+            "a mutant in {name}: put it into tests/mutants/table.toml"
+        );
         if PURE.contains(&crate_name) && !name.contains("/tests") && !name.contains("/bin/") {
             for banned in ["std::thread::", "std::net::", "Instant::now", "SystemTime::now"] {
                 assert!(!text.contains(banned), "{banned} in {name}");
@@ -235,14 +239,13 @@ fn proxy_and_follower_are_as_confined_as_a_node() {
 const KNOWN_FAILURES: [(&str, u32); 6] =
     [("design", 11), ("counting", 12), ("views", 17), ("disks", 11), ("input", 13), ("locks", 9)];
 
-/// The source text of the simulator and of the list of mutants. It contains the names of all
+/// The source text of the simulator. It contains the names of all
 /// properties and mutants.
 fn simulator_texts() -> String {
     let mut files = Vec::new();
     for directory in ["crates/simulator/src", "crates/simulator/tests"] {
         sources(&root().join(directory), &mut files);
     }
-    files.push(root().join("crates/types/src/mutants.rs"));
     files.iter().map(|path| std::fs::read_to_string(path).unwrap()).collect()
 }
 

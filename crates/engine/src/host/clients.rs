@@ -8,7 +8,6 @@ use crate::held_back::Submit;
 use quorate_crypto::{CheckedMessage, HashedTransaction, Signer, Verified};
 use quorate_ledger::{Account, Admission, AdmissionControl, ExecutedBlock};
 use quorate_pbft::{ExecutedSlot, Input, PairState, Phase, Verdict};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::roles::Budget;
 use quorate_types::{
@@ -190,7 +189,7 @@ impl<S: Signer> Host<S> {
     /// waited behind them with the same nonce.
     pub(super) fn answer_dropped(&mut self, now: Now, output: &mut Output) {
         let mut refusals = Vec::new();
-        for dropped in self.replica.dropped().iter().filter(|_| !mutant(Mutant::DropInSilence)) {
+        for dropped in self.replica.dropped() {
             let asked = &dropped.signed().transaction;
             let code = self.admission.check(asked, now.wall).error_code();
             for id in self.waiting.waiting_for_nonce(&asked.nonce()) {

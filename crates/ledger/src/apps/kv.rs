@@ -15,7 +15,6 @@ use crate::roles::ClientRights;
 use entry::Entry;
 use quorate_crypto::sha256;
 use quorate_types::lease::Holder;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::operation::{self, StoredValue};
 use quorate_types::roles::Rights;
 use quorate_types::state::{KV_ENTRY, KV_EXPIRY, KV_LEASE, KV_LEASE_REVIEW, KV_TOPIC};
@@ -147,8 +146,7 @@ pub(crate) fn operations_in(payload: &[u8], rules: &RuleSet) -> Option<Operation
 /// A13: the index of the first operation that the sender's roles do not allow. Checks operations and
 /// not the leaves that they change, since a write also removes the expired keys of others.
 pub(crate) fn first_forbidden(operations: &[Operation], rights: &ClientRights<'_>) -> Option<usize> {
-    let checked = if mutant(Mutant::CheckFirstOperation) { 1 } else { operations.len() };
-    let needs = operations.iter().take(checked).map(Operation::need);
+    let needs = operations.iter().map(Operation::need);
     rights.first_lacked(&Vec::from_iter(needs.map(|need| (need.rights, [&[need.kind], need.name].concat()))))
 }
 

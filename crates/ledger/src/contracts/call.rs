@@ -8,7 +8,6 @@ use crate::panics;
 use crate::roles::HeldRoles;
 use quorate_sandbox::{Contracts, Ending, EngineFailure, Fault, Found, Outcome, Standing, State, run_call};
 use quorate_types::contracts::{self, CallContext};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::roles::NO_CALL_OUTPUT;
 use quorate_types::{FailReason, LedgerId, PublicKey};
 use std::cell::OnceCell;
@@ -84,10 +83,10 @@ impl Contracts for Reach<'_, '_> {
     fn enter(&mut self, name: &str) -> Result<Found, EngineFailure> {
         let Caller { registry, roles, modules } = self.caller;
         let Some(record) = registry.contract(name) else { return Ok(Err(contracts::MISSING_OUTPUT)) };
-        if !roles.may_call(name) && !mutant(Mutant::MessageWithoutRight) {
+        if !roles.may_call(name) {
             return Ok(Err(NO_CALL_OUTPUT));
         }
-        if record.paused && !mutant(Mutant::RunPausedContract) {
+        if record.paused {
             return Ok(Err(contracts::PAUSED_OUTPUT));
         }
         self.state.move_to(name);
@@ -119,8 +118,7 @@ impl State for Reach<'_, '_> {
     }
 
     fn client_of(&self, key: PublicKey) -> (PublicKey, Standing) {
-        let (first, standing) = self.caller.registry.client_of(key);
-        (if mutant(Mutant::ClientOfIsItself) { key } else { first }, standing)
+        self.caller.registry.client_of(key)
     }
 
     fn key_has_role(&self, key: PublicKey, name: &str) -> bool {

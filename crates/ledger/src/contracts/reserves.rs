@@ -6,7 +6,6 @@
 use crate::leaves::{Leaves, Lookup, prefixed};
 use crate::namespace::BlockState;
 use quorate_types::contracts::{ContractKey, ContractRules, Reserve};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{LedgerTime, PublicKey};
 use std::collections::BTreeMap;
 
@@ -47,7 +46,7 @@ impl<'a> Reserves<'a> {
     /// What the call uses above the guarantee is taken from that pair and those before it. So the first pair
     /// counts all lasting work, and heavy calls cannot empty the second.
     pub(crate) fn lend<T>(&mut self, client: PublicKey, call: impl FnOnce(u32) -> (T, u64)) -> (T, u64) {
-        let lends = |pair: &Pair<'_>| !pair.is_in_debt(client) || mutant(Mutant::IgnoreFuelDebt);
+        let lends = |pair: &Pair<'_>| !pair.is_in_debt(client);
         let Some(last) = self.pairs.iter().position(lends) else { return call(self.guaranteed) };
         let (result, used) = call(self.pairs[last].fuel);
         let above = used.saturating_sub(self.guaranteed.into());

@@ -11,7 +11,6 @@ use crate::leaves::{Leaves, prefixed};
 use crate::namespace::BlockState;
 use quorate_state::tree::Changes;
 use quorate_types::decisions::Subject;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Change, Epoch, Joiner, Member, MemberSet, Members, Pending, PublicKey, Ready, Refusal, Seat, Seq,
     StateKey, StoreId, TransactionId,
@@ -271,13 +270,7 @@ impl GovernanceCall<'_> {
         let left = change.remove.as_ref().map(|_| set.seats.remove(place));
         if let Some(joiner) = &change.add {
             self.check_joiner(joiner, &set.seats, left.as_ref(), state)?;
-            let mut seat = seat_of(joiner);
-            if let Some(left) =
-                left.filter(|left| mutant(Mutant::KeepReplacedKey) && left.member.name == joiner.name)
-            {
-                seat.member.vote = left.member.vote;
-            }
-            set.seats.insert(place, seat);
+            set.seats.insert(place, seat_of(joiner));
         }
         self.check_quorum(&MemberSet { faults: change.faults, ..set.clone() })?;
         Ok(set.seats)
@@ -350,7 +343,7 @@ impl GovernanceCall<'_> {
             places.iter().any(|key| state.get(&key.to_bytes()).is_some())
         };
         let taken = keys.iter().any(|key| is_used(key) || registered(key));
-        if joiner.vote == joiner.transport || (taken && !mutant(Mutant::ReuseKey)) || is_store_used {
+        if joiner.vote == joiner.transport || taken || is_store_used {
             return Err(Refusal::KeyInUse);
         }
         Ok(())

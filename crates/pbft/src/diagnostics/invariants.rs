@@ -5,7 +5,6 @@ use crate::pair::Primary;
 use crate::replica::Replica;
 use quorate_crypto::Signer;
 use quorate_types::limits;
-use quorate_types::mutants::{Mutant, mutant};
 
 impl<S: Signer> Replica<S> {
     /// Checks that the heights in [`Progress`](crate::progress::Progress) are in the required
@@ -15,17 +14,6 @@ impl<S: Signer> Replica<S> {
     /// If an invariant is violated. A violation indicates a bug in this replica, so the replica
     /// must stop voting.
     pub(crate) fn check_invariants(&self) {
-        let broken_on_purpose = [
-            Mutant::RollBackInNewView,
-            Mutant::LocalCheckpointBeforeExecution,
-            Mutant::KeepAllFutureMessages,
-            Mutant::ExecuteBeyondEpoch,
-        ];
-        if broken_on_purpose.into_iter().any(mutant) {
-            // Skip the checks. These mutants would make them panic, but the tests must show that
-            // the simulator's own checkers detect each mutant.
-            return;
-        }
         self.progress.check(self.facts().window_end(), self.catching_up);
         if cfg!(debug_assertions) {
             for (name, size, bound) in self.sizes() {

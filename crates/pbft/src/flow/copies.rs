@@ -7,7 +7,6 @@
 use super::Post;
 use crate::flow::signal::{Class, Signal};
 use quorate_crypto::HashedTransaction;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Batch, LedgerTime, Message, Monotonic, ReplicaId, Seq, Signature, TransactionId, View, ViewChange,
 };
@@ -116,7 +115,7 @@ impl Link {
         now: Monotonic,
         out: &mut impl Post,
     ) -> bool {
-        match self.notes.get(&item).copied().filter(|_| !mutant(Mutant::ResendAtOnce)) {
+        match self.notes.get(&item).copied() {
             Some(Note { stream, arrived: None, .. }) => self.barrier(to, stream, now, out),
             Some(Note { arrived: Some(at), repeats, .. }) if now.since(at) < FIRST_GAP * (1 << repeats) => {}
             _ => {

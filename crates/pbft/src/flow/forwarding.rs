@@ -11,7 +11,6 @@ use crate::flow::senders::Senders;
 use crate::flow::uplink::Uplink;
 use crate::flow::weight::{Weight, crossing_time};
 use quorate_crypto::HashedTransaction;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     Message, Monotonic, Now, PublicKey, ReplicaId, Seq, SignedTransaction, TransactionNonce, limits,
 };
@@ -179,7 +178,7 @@ impl Flow {
         };
         let sends = facts.view.is_active() && !facts.is_primary();
         let mut forwarded = Vec::new();
-        while (!sends || uplink.is_open() || mutant(Mutant::HandOverEverything))
+        while (!sends || uplink.is_open())
             && let Some(request) = self
                 .pool
                 .forward_next(now, share, scale, |bytes| reading + crossing_time(bytes + stray, timeout))

@@ -19,7 +19,6 @@ use crate::measured::Measured;
 use crate::verdict::Ignored;
 use fair_queue::FairQueue;
 use quorate_crypto::{HashedBatch, HashedTransaction};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     LedgerTime, Monotonic, Parameters, PublicKey, ReplicaId, Seq, TransactionId, TransactionNonce, limits,
 };
@@ -209,8 +208,6 @@ impl RequestPool {
         if waits && !fits(self.room.held_by(source), weight, quota, free) {
             return Err(Ignored::PoolFull);
         }
-        let source =
-            if mutant(Mutant::OneQueueForAllKeys) { Source::Client(PublicKey([0; 32])) } else { source };
         let ticket = self.ticket();
         self.keep(transaction, weight, now).own = Some((source, ticket));
         if waits {
@@ -302,13 +299,10 @@ impl RequestPool {
         reading: impl FnOnce(usize) -> Duration,
     ) -> Option<&HashedTransaction> {
         let forward_window = &mut self.measures.forward_window;
-        let is_open = forward_window.under_way().is_below(forward_window.limit());
-        let unlimited = mutant(Mutant::HandOverEverything);
-        if !is_open && !unlimited {
+        if !forward_window.under_way().is_below(forward_window.limit()) {
             return None;
         }
-        let id =
-            self.room.next(|source, _| unlimited || forward_window.of(source).is_below(share(source)))?;
+        let id = self.room.next(|source, _| forward_window.of(source).is_below(share(source)))?;
         let request = self.requests.get_mut(&id)?;
         self.tickets += 1;
         self.ready.insert(None, self.tickets, id, request.weight);

@@ -10,7 +10,6 @@ use super::Monitor;
 use crate::facts::Facts;
 use crate::flow::forwarding::Ages;
 use crate::flow::pool::RequestPool;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{LedgerTime, Monotonic, Now, Parameters, Seq};
 use std::time::Duration;
 
@@ -123,7 +122,7 @@ impl Monitor {
     /// longer: it may wait behind a large one of each member, and its copies would fill the links. `None` if
     /// this replica judges no view.
     pub(crate) fn rebroadcast_ages(&self, facts: &Facts<'_>, now: Monotonic) -> Option<Ages> {
-        self.service.began.filter(|_| !mutant(Mutant::KeepLateRequests))?;
+        self.service.began?;
         let counts = if now < self.service.lost_until { [0, 0] } else { [LATE, LATE + u32::from(facts.n())] };
         let [small, large] = counts.map(|count| units(facts, count));
         Some(Ages { small, large, late: units(facts, LATE) })
@@ -137,7 +136,7 @@ impl Monitor {
             age.saturating_sub(units(facts, OLD)).min(patience(&facts.config.parameters) + units(facts, 1));
         // A replica that lags finds every block old. But f + 1 correct ones execute a block before a quorum has.
         let lags = seq <= facts.done() || facts.slots.get(&seq).is_some_and(|slot| slot.block.is_some());
-        if excess.is_zero() || mutant(Mutant::IgnoreBlockTime) {
+        if excess.is_zero() {
             self.service.old_until = None;
         } else if !lags || self.service.old_until.is_some() {
             self.service.old_until = Some(now.monotonic.plus(excess));
@@ -184,7 +183,7 @@ impl Monitor {
             Some(_) => (service.debt + passed).min(most_debt),
             None => service.debt.saturating_sub(passed / DRAIN),
         };
-        if lost.is_some_and(|since| late_at(since) <= at) && !mutant(Mutant::ForgetLostRequests) {
+        if lost.is_some_and(|since| late_at(since) <= at) {
             service.lost_until = at.plus(after_loss);
         }
         let is_past = |time: Option<Monotonic>| time.is_some_and(|time| time <= at);
@@ -202,7 +201,7 @@ impl Monitor {
             [late_request, too_late, overdue, Some(service.lost_until), service.old_until, falls_due];
         service.deadline = changes.into_iter().flatten().filter(|change| *change > at).min();
 
-        let suspects = (service.debt >= patience || is_past(too_late)) && !mutant(Mutant::TolerateBadService);
+        let suspects = service.debt >= patience || is_past(too_late);
         (std::mem::replace(&mut service.suspects, suspects) != suspects).then_some(suspects)
     }
 }

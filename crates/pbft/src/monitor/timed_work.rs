@@ -6,7 +6,6 @@ use crate::flow::Flow;
 use crate::flow::weight::crossing_time;
 use crate::normal::slot::Slot;
 use crate::view::view_state::TimedWork;
-use quorate_types::mutants::{Mutant, mutant};
 use std::time::Duration;
 
 impl TimedWork {
@@ -36,7 +35,7 @@ impl Monitor {
         if facts.is_pair {
             return None;
         }
-        if self.waits_for_checkpoint(facts, flow) && !mutant(Mutant::WaitForFullWindow) {
+        if self.waits_for_checkpoint(facts, flow) {
             return Some(TimedWork::Window(facts.progress.stable_checkpoint()));
         }
         if !self.may_time_primary(facts) {

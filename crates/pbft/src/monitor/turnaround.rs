@@ -15,7 +15,6 @@ use crate::facts::Facts;
 use crate::flow::Flow;
 use crate::flow::weight::{Weight, crossing_time};
 use crate::normal::slot::Slot;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Monotonic, Now, Seq, Suspicion, TransactionId, View};
 use std::time::Duration;
@@ -107,8 +106,7 @@ impl Turnaround {
     fn limit(&self, least: Duration, timeout: Duration) -> Option<Duration> {
         let once = (self.smoothed * SMOOTHED_FACTOR).max(self.worst * WORST_FACTOR).max(least);
         let measured = once.saturating_mul(1 << self.doublings);
-        (self.samples >= MIN_SAMPLES && measured < timeout && !mutant(Mutant::TolerateSlowPrimary))
-            .then_some(measured)
+        (self.samples >= MIN_SAMPLES && measured < timeout).then_some(measured)
     }
 
     /// Gives the primary its short limit anew, after `crossing`.
@@ -134,11 +132,6 @@ impl Monitor {
     pub(crate) fn resent(&mut self, now: Monotonic, crossing: Duration) {
         self.turnaround.turn = None;
         self.turnaround.forgive(now, crossing);
-    }
-
-    /// Only for mutants.
-    pub(crate) fn restart_watches(&mut self) {
-        (self.turnaround.idle, self.turnaround.owed) = Default::default();
     }
 
     /// V12: starts to measure the time from an accepted proposal to its commit, for one proposal at
@@ -214,7 +207,7 @@ impl Monitor {
         let is_busy = !flow.pool.proposed_weight().is_below(Weight::MIN_WINDOW);
         // A block that this replica has yet to execute may make a request void, or end the epoch.
         let is_excused = is_busy || skips || open >= facts.config.parameters.depth || executed < committed;
-        let (horizon, is_full) = (flow.horizon(facts), facts.window_waits());
+        let horizon = flow.horizon(facts);
 
         let watches = &mut self.turnaround;
         watches.executing = watches
@@ -226,9 +219,6 @@ impl Monitor {
         watches.owed.run(now, now, if is_timed { until } else { now });
         if is_busy {
             watches.forgive(now, Duration::ZERO);
-        }
-        if is_full && mutant(Mutant::FullWindowRestartsTimer) {
-            self.restart_watches();
         }
     }
 

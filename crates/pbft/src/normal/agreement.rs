@@ -6,7 +6,6 @@ use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{HashedBatch, Signer};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     Digest, Message, Now, Proposal, Record, ReplicaId, Seq, SignedStatement, Statement, StatementKind,
@@ -111,7 +110,7 @@ impl<S: Signer> Replica<S> {
 
     /// N2: performs the batch checks that do not depend on the ledger's state. The remaining checks
     /// happen during execution.
-    pub(crate) fn check_batch(&self, now: Now, hashed: &HashedBatch) -> Verdict {
+    fn check_batch(&self, now: Now, hashed: &HashedBatch) -> Verdict {
         let parameters = &self.config.parameters;
         let batch = hashed.batch();
         let mut ids = BTreeSet::new();
@@ -213,15 +212,11 @@ impl<S: Signer> Replica<S> {
             let from = signed.signer;
             return self.buffer_beyond_window(from, seq, quorate_crypto::CheckedMessage::Vote(signed));
         }
-        if view < self.view.number()
-            && signed.statement.kind() == StatementKind::Prepare
-            && !mutant(Mutant::VoteAfterViewChange)
-        {
+        if view < self.view.number() && signed.statement.kind() == StatementKind::Prepare {
             return Verdict::Ignored(Ignored::Stale);
         }
         if signed.statement.kind() == StatementKind::Prepare
             && signed.signer == self.config.members.primary(view)
-            && !mutant(Mutant::CountPrimaryPrepare)
         {
             // N1, N5: the PRE-PREPARE is the primary's vote. A PREPARE from the primary does not
             // count.
@@ -277,11 +272,7 @@ impl<S: Signer> Replica<S> {
         if seq <= self.progress.stable_checkpoint() || self.is_beyond_end(seq) {
             return;
         }
-        let view = if mutant(Mutant::VoteAfterViewChange) && !self.view.is_active() {
-            self.view.number().previous()
-        } else {
-            self.view.number()
-        };
+        let view = self.view.number();
         let (key, primary) = ((self.epoch(), view, seq), self.config.members.primary(view));
         let strong = self.quorums().strong();
         let Some(slot) = self.slots.get(&seq) else { return };
@@ -298,9 +289,7 @@ impl<S: Signer> Replica<S> {
                 return;
             }
             self.record_batch(seq, certificate.digest, out);
-            if !mutant(Mutant::ForgetPreparedCertificate) {
-                out.record(Record::Prepared(certificate.clone()));
-            }
+            out.record(Record::Prepared(certificate.clone()));
             let slot = self.slots.get_mut(&seq).expect("the slot exists: it was read above");
             slot.prepared = Some(certificate);
         }
@@ -310,13 +299,14 @@ impl<S: Signer> Replica<S> {
     /// N6: sends COMMIT for slot `seq` if the slot is prepared and no view change is in progress.
     /// Sends at most one COMMIT for the slot in each view.
     fn send_commit(&mut self, seq: Seq, out: &mut Outbox) {
-        if (!self.view.is_active() && !mutant(Mutant::VoteAfterViewChange)) || !self.can_vote() {
+        if !self.view.is_active() || !self.can_vote() {
             return;
         }
         let Some(certificate) = self.slots.get(&seq).and_then(|slot| slot.prepared.as_ref()) else { return };
         let own_vote = self.safety.vote(seq, StatementKind::Commit);
-        let may = certificate.view == self.view.number() || mutant(Mutant::VoteAfterViewChange);
-        if !may || own_vote.is_some_and(|vote| vote.statement.view() == Some(certificate.view)) {
+        if certificate.view != self.view.number()
+            || own_vote.is_some_and(|vote| vote.statement.view() == Some(certificate.view))
+        {
             return;
         }
         let (view, digest) = (certificate.view, certificate.digest);
@@ -364,7 +354,7 @@ impl<S: Signer> Replica<S> {
         }
         let digest = proposed.digest;
         if self.facts().is_reproposed(seq) {
-            self.prepare_reproposed(now, seq, out);
+            self.prepare_reproposed(seq, out);
             return;
         }
         let Some(batch) = slot.batches.get(&digest).cloned() else { return };
@@ -393,8 +383,7 @@ impl<S: Signer> Replica<S> {
     /// (P5).
     pub(crate) fn reserve(&mut self, out: &mut Outbox) {
         const RESERVED_SLOTS: u64 = 32;
-        let in_pair = self.role.is_pair() && !mutant(Mutant::ReserveInPair);
-        if !self.view.is_active() || !self.can_vote() || in_pair {
+        if !self.view.is_active() || !self.can_vote() || self.role.is_pair() {
             return;
         }
         let (next, end) =

@@ -6,7 +6,6 @@ use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     BlockCertificate, CertificateKind, CheckpointProof, Digest, Message, Monotonic, ReplicaId, Seq,
     Signature, SignedStatement, Statement, StatementKind, limits,
@@ -126,9 +125,8 @@ impl<S: Signer> Replica<S> {
     /// Signs and broadcasts an ATTEST for an executed block, unless this replica already has the
     /// block's certificate, or waits for a standby (P4).
     pub(crate) fn attest(&mut self, seq: Seq, header: Digest, out: &mut Outbox) {
-        let signs = self.can_vote() || (self.role.is_standby() && mutant(Mutant::CountStandbyAttest));
         if self.check_certified(seq, header, out)
-            && signs
+            && self.can_vote()
             && !self.is_disputed(seq)
             && !self.holds_header(seq)
         {
@@ -144,7 +142,7 @@ impl<S: Signer> Replica<S> {
     /// K4: whether this replica may have attested a different result for block `seq` before it
     /// restarted. If so, it must not attest the block again.
     pub(crate) fn is_disputed(&self, seq: Seq) -> bool {
-        seq <= self.disputed && !mutant(Mutant::AttestChangedResult)
+        seq <= self.disputed
     }
 
     /// K4: checks this replica's header hash for block `seq` (`own`) against the block's

@@ -59,7 +59,7 @@ impl<S: Signer> Replica<S> {
             if self.slots.get(&seq).is_some_and(|slot| slot.batches.contains_key(&digest)) {
                 self.view.found_batch(seq);
             }
-            self.prepare_reproposed(now, seq, out);
+            self.prepare_reproposed(seq, out);
             self.advance(seq, out);
         }
         self.try_new_view(now, out);

@@ -8,7 +8,6 @@ use crate::outbox::{Effect, Outbox, Report};
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     BlockCertificate, CertificateKind, CheckpointProof, Digest, Message, Proposal, Record, ReplicaId, Seq,
@@ -132,10 +131,8 @@ impl<S: Signer> Replica<S> {
 
     /// K2: q matching CHECKPOINTs make a checkpoint stable.
     fn prove_checkpoint(&mut self, seq: Seq, out: &mut Outbox) {
-        let needed =
-            if mutant(Mutant::WeakCheckpoint) { self.quorums().weak() } else { self.quorums().strong() };
         let Some(tally) = self.checkpoints.tallies.get(&seq) else { return };
-        let Some((header, signatures)) = agreeing(tally, needed) else { return };
+        let Some((header, signatures)) = agreeing(tally, self.quorums().strong()) else { return };
         let certificate = BlockCertificate {
             epoch: self.epoch(),
             height: seq,
@@ -251,19 +248,9 @@ impl<S: Signer> Replica<S> {
         if self.halted {
             return None;
         }
-        let reached = if mutant(Mutant::LocalCheckpointBeforeDurable) {
-            self.progress.executed()
-        } else {
-            self.progress.durable().min(self.progress.executed())
-        };
+        let reached = self.progress.durable().min(self.progress.executed());
         let proof = match self.progress.stable_proof() {
             stable if stable.height() <= self.progress.executed() => stable.clone(),
-            stable
-                if mutant(Mutant::LocalCheckpointBeforeExecution)
-                    && stable.height() > self.progress.local_checkpoint() =>
-            {
-                return Some(stable.clone());
-            }
             _ => {
                 // The certificate must belong to this epoch, because a restart verifies the log
                 // with this epoch's keys.

@@ -6,7 +6,6 @@ use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{Signer, null_batch_digest};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{CommitCertificate, Digest, Record, Seq, Suspicion, View};
 
@@ -39,7 +38,7 @@ impl<S: Signer> Replica<S> {
         }
         self.record_batch(seq, digest, out);
         let Some(slot) = self.slot_mut(seq) else { return };
-        if slot.prepared_digest() != Some(digest) && !mutant(Mutant::AttestBeforeDurable) {
+        if slot.prepared_digest() != Some(digest) {
             out.record(Record::Committed(certificate.clone()));
         }
         slot.commit_certificate = Some(certificate);

@@ -7,7 +7,6 @@ use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::{CheckedBlock, Signer};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Now, PublicKey, Seq, Suspicion, ViewTimeouts, limits};
 
@@ -29,9 +28,6 @@ impl<S: Signer> Replica<S> {
         if self.flow.pool.len() < waiting || self.view.suspicion() == Some(Suspicion::RequestTimeout) {
             self.note_progress(out);
         }
-        if mutant(Mutant::AnyExecutionRestartsTimer) {
-            self.monitor.restart_watches();
-        }
         self.attest(seq, header_hash, out);
         self.send_stored(out);
         if seq.is_checkpoint(self.config.parameters.checkpoint_every) {
@@ -44,9 +40,6 @@ impl<S: Signer> Replica<S> {
     /// such requests. If this replica kept them, they would time out in every view, and the replica
     /// would suspect one primary after another.
     pub(crate) fn on_senders_removed(&mut self, senders: &[PublicKey]) -> Verdict {
-        if mutant(Mutant::KeepRemovedRequests) {
-            return Verdict::Accepted;
-        }
         let before = self.flow.pool.len();
         self.flow.pool.remove_senders(senders);
         if self.flow.pool.len() < before {

@@ -8,7 +8,6 @@ use crate::outbox::Outbox;
 use crate::replica::Replica;
 use crate::timers::Timer;
 use quorate_crypto::{HashedBatch, HashedTransaction, Signer};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{LedgerTime, Message, Now, Proposal, Seq, Statement};
 use std::sync::Arc;
@@ -68,8 +67,7 @@ impl<S: Signer> Replica<S> {
             && (!self.catching_up || self.facts().only_execution_lags())
             && self.next_proposal <= self.facts().window_end()
             && self.facts().uncommitted_proposals() < self.config.parameters.depth
-            && (mutant(Mutant::KeepPrimaryAfterRestart)
-                || !self.safety.abstains(self.view.number(), self.next_proposal))
+            && !self.safety.abstains(self.view.number(), self.next_proposal)
     }
 
     /// N1: proposes a batch. The PRE-PREPARE is the primary's vote, so the primary sends no
@@ -109,8 +107,5 @@ impl<S: Signer> Replica<S> {
     /// NEW-VIEW re-proposes.
     pub(crate) fn continue_after(&mut self, last: Seq) {
         self.next_proposal = last.max(self.progress.stable_checkpoint()).next();
-        if mutant(Mutant::SkipFirstSlot) {
-            self.next_proposal = self.next_proposal.next();
-        }
     }
 }

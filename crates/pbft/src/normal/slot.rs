@@ -1,7 +1,6 @@
 //! One slot of the window: its proposals, votes, certificates and commit.
 
 use quorate_crypto::{CheckedBlock, HashedBatch, null_batch_digest};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{CommitCertificate, Digest, Epoch, PreparedCertificate, ReplicaId, Seq, Signature, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -78,10 +77,9 @@ impl Slot {
         primary: ReplicaId,
         strong: usize,
     ) -> Option<PreparedCertificate> {
-        let backups = if mutant(Mutant::CountPrimaryPrepare) { None } else { Some(primary) };
         self.pre_prepares.iter().filter(|proposed| proposed.view == view).find_map(|proposed| {
             let prepares: Vec<(ReplicaId, Signature)> =
-                matching(&self.prepares, view, &proposed.digest, backups).take(strong - 1).collect();
+                matching(&self.prepares, view, &proposed.digest, Some(primary)).take(strong - 1).collect();
             (self.holds_batch(&proposed.digest) && prepares.len() == strong - 1).then_some(
                 PreparedCertificate {
                     epoch,
@@ -163,11 +161,7 @@ fn matching<'a>(
 ) -> impl Iterator<Item = (ReplicaId, Signature)> + 'a {
     votes
         .iter()
-        .filter(move |(sender, vote)| {
-            let same_view = vote.view == view || mutant(Mutant::MixViewsInQuorum);
-            let same_digest = vote.digest == *digest || mutant(Mutant::IgnoreVotedDigest);
-            Some(**sender) != except && same_view && same_digest
-        })
+        .filter(move |(sender, vote)| Some(**sender) != except && vote.view == view && vote.digest == *digest)
         .map(|(sender, vote)| (*sender, vote.signature))
 }
 

@@ -7,7 +7,6 @@
 use crate::outbox::Outbox;
 use crate::replica::Replica;
 use quorate_crypto::{CheckedMessage, Signer};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Epoch, Notice, Seq};
 use std::cmp::Ordering;
@@ -30,7 +29,7 @@ impl<S: Signer> Replica<S> {
             CheckedMessage::Block(block) => (block.header.epoch, block.header.height),
             _ => return false,
         };
-        let is_lost = self.is_beyond_log(epoch, height) && !mutant(Mutant::VoteAfterLostDisk);
+        let is_lost = self.is_beyond_log(epoch, height);
         if is_lost {
             hit("pair: the primary finds that its disk is outdated");
             self.lose_votes(out);
@@ -42,9 +41,6 @@ impl<S: Signer> Replica<S> {
     fn is_beyond_log(&mut self, epoch: Epoch, height: Seq) -> bool {
         match epoch.cmp(&self.epoch()) {
             Ordering::Less => false,
-            Ordering::Equal if mutant(Mutant::IgnoreOwnCheckpoint) => {
-                height > self.facts().highest_proposed()
-            }
             Ordering::Equal => height > self.end_of_log(),
             Ordering::Greater => {
                 hit("pair: the standby is in a later epoch");

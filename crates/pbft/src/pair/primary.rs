@@ -9,7 +9,6 @@ use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Digest, Message, Monotonic, Notice, Now, ReplicaId, Seq, StatementKind};
 use std::collections::BTreeMap;
@@ -196,7 +195,6 @@ impl<S: Signer> Replica<S> {
     fn pair_deadline(&self) -> Option<Monotonic> {
         let primary = self.role.primary().filter(|_| !self.learner)?;
         match primary.mode {
-            Mode::Starting { .. } if mutant(Mutant::AwaitStandbyHello) => None,
             Mode::Starting { .. } => Some(primary.heard.plus(self.view.timeout())),
             Mode::Waiting => {
                 let block = primary.held.values().next().map(|at| at.plus(self.view.timeout()));
@@ -234,7 +232,7 @@ impl<S: Signer> Replica<S> {
         if !can_vote {
             return primary.held.clear();
         }
-        let waits = primary.mode == Mode::Waiting && !mutant(Mutant::AttestBeforeStored);
+        let waits = primary.mode == Mode::Waiting;
         let first = primary.released.max(self.attestations.certified()).next();
         let before = primary.released;
         primary.released = before.max(if waits { primary.stored.min(executed) } else { executed });
@@ -272,12 +270,12 @@ impl<S: Signer> Replica<S> {
         if holds {
             hit("pair: a handover waits for the standby");
         }
-        holds && !mutant(Mutant::HandOverAlone)
+        holds
     }
 
     pub(super) fn primary_standing(&self, primary: &Primary) -> PairStanding {
         let signed = primary.released.max(primary.inherited).min(self.closes.unwrap_or(Seq::MAX));
-        let is_copied = primary.stored >= signed || mutant(Mutant::AttestBeforeStored);
+        let is_copied = primary.stored >= signed;
         let state = if self.closes == Some(self.progress.executed()) && !primary.stays && !self.learner {
             PairState::HandingOver
         } else if primary.mode == Mode::Waiting && is_copied && !self.learner && !self.halted {

@@ -11,7 +11,6 @@ use crate::outbox::{Effect, Outbox};
 use crate::replica::Replica;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Now, PendingWork, ReplicaId, Seq, Status};
 
@@ -56,8 +55,7 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn is_of_this_epoch(&self, seq: Seq) -> bool {
         let below = seq.previous();
         let checkpoint = below.minus(below.get() % self.config.parameters.checkpoint_every);
-        mutant(Mutant::ExecuteBeyondEpoch)
-            || (self.progress.executed() >= checkpoint && self.closes.is_none_or(|last| seq <= last))
+        self.progress.executed() >= checkpoint && self.closes.is_none_or(|last| seq <= last)
     }
 
     /// Ends the epoch once the local checkpoint has reached the epoch's last block. This replica

@@ -7,7 +7,6 @@ use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Digest, Fetch, Message, NewView, Now, ReplicaId, Statement, limits};
 use std::sync::Arc;
@@ -95,7 +94,7 @@ impl<S: Signer> Replica<S> {
         if now.monotonic.since(given.0) >= BUDGET_INTERVAL {
             *given = (now.monotonic, 0);
         }
-        if given.1 >= self.config.tuning.repair_bytes && !mutant(Mutant::UnlimitedRepair) {
+        if given.1 >= self.config.tuning.repair_bytes {
             hit("a FETCH is over budget");
             return false;
         }

@@ -7,7 +7,6 @@ use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     Hello, HelloReply, Message, Notice, Now, ReplicaId, SignedStatement, Statement, StatementKind, View,
@@ -62,8 +61,7 @@ impl<S: Signer> Replica<S> {
         if self.awaits_standby() {
             return 1;
         }
-        let needed =
-            self.quorums().strong().saturating_sub(if mutant(Mutant::TooFewAnswersToHello) { 2 } else { 1 });
+        let needed = self.quorums().strong().saturating_sub(1);
         u16::try_from(needed.saturating_sub(self.handshake.replies.len())).unwrap_or(u16::MAX)
     }
 
@@ -135,7 +133,7 @@ impl<S: Signer> Replica<S> {
         if shown().any(|signed| signed.signer != self.me()) {
             return Verdict::Ignored(Ignored::Invalid);
         }
-        if shown().any(|signed| self.has_forgotten(signed)) && !mutant(Mutant::VoteAfterLostDisk) {
+        if shown().any(|signed| self.has_forgotten(signed)) {
             self.lose_votes(out);
             return Verdict::Accepted;
         }
@@ -164,7 +162,7 @@ impl<S: Signer> Replica<S> {
             None => view > self.view.number(),
             Some(seq) => {
                 let forgotten = || {
-                    (seq > self.settled().max(self.given_up()) || mutant(Mutant::SuspectOldVotes))
+                    seq > self.settled().max(self.given_up())
                         && !self.safety.holds(&signed.statement)
                         && !self.safety.may_lack(signed)
                 };
@@ -185,8 +183,7 @@ impl<S: Signer> Replica<S> {
             && self.view.is_active()
             && !self.handshake.first_start
             && self.n() > 1
-            && (!self.role.is_pair() || mutant(Mutant::AbdicateInPair))
-            && !mutant(Mutant::KeepPrimaryAfterRestart)
+            && !self.role.is_pair()
         {
             // V11: a primary that has restarted gives up its role by starting a view change. The
             // next primary will re-propose the uncommitted batches.

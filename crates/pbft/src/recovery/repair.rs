@@ -12,7 +12,6 @@ use crate::replica::Replica;
 use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     CheckpointProof, Digest, Message, NewView, Notice, Now, Proposal, ReplicaId, Seq, Signature,
     SignedStatement, SlotStatus, Statement, StatementKind, Status, View, limits,
@@ -297,7 +296,7 @@ impl<S: Signer> Replica<S> {
                 continue;
             }
             let spent = self.repair_slot(turn, status, *seq, slot, held, out);
-            if spent >= budget && !mutant(Mutant::UnlimitedRepair) {
+            if spent >= budget {
                 return;
             }
             budget = budget.saturating_sub(spent);
@@ -423,10 +422,7 @@ impl<S: Signer> Replica<S> {
         };
         let own = self.safety.vote(seq, StatementKind::PrePrepare).filter(|_| self.is_primary()).cloned();
         let certified = || {
-            let certificate = slot
-                .prepared
-                .as_ref()
-                .filter(|_| seq <= self.progress.executed() && !mutant(Mutant::WithholdExecutedProposals))?;
+            let certificate = slot.prepared.as_ref().filter(|_| seq <= self.progress.executed())?;
             Some(of_primary(certificate.view, certificate.digest, certificate.proposal))
         };
         let accepted = || {

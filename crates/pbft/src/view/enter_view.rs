@@ -10,7 +10,6 @@ use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use crate::view::reproposals::{self, Reproposals};
 use quorate_crypto::{Signer, null_batch_digest, view_change_digest};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     CheckpointProof, Digest, Fetch, Message, NewView, Notice, Now, Record, ReplicaId, Seq, Statement,
@@ -26,15 +25,8 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let latest = self.view.view_changes().values();
-        let mut candidates: Vec<_> =
-            latest.filter(|held| held.view() == self.view.number()).cloned().collect();
+        let candidates: Vec<_> = latest.filter(|held| held.view() == self.view.number()).cloned().collect();
         let strong = self.quorums().strong();
-        if mutant(Mutant::CountViewChangeMessages) && candidates.len() > 1 {
-            // The deliberately injected bug m3 fills the quorum with copies of one VIEW-CHANGE.
-            while candidates.len() < strong {
-                candidates.push(candidates[0].clone());
-            }
-        }
         if candidates.len() < strong {
             return;
         }
@@ -48,7 +40,6 @@ impl<S: Signer> Replica<S> {
                 || self.is_beyond_end(seq)
                 || self.slots.get(&seq).is_some_and(|slot| slot.batches.contains_key(digest))
         };
-        let holds = |seq: Seq, digest: &Digest| mutant(Mutant::NewViewWithoutBatch) || holds(seq, digest);
         match reproposals::select_view_changes(self.me(), &candidates, strong, holds) {
             Ok(chosen) => self.send_new_view(now, chosen, out),
             Err(missing) => self.fetch_for_new_view(missing, out),
@@ -107,9 +98,7 @@ impl<S: Signer> Replica<S> {
         if signed.signer != self.config.members.primary(*view) {
             return Verdict::Ignored(Ignored::WrongSender);
         }
-        if (*view < self.view.number() && !mutant(Mutant::AcceptOldNewView))
-            || (*view == self.view.number() && self.view.is_active())
-        {
+        if *view < self.view.number() || (*view == self.view.number() && self.view.is_active()) {
             return Verdict::Ignored(Ignored::Stale);
         }
         let named: Vec<Arc<ViewChange>> = chosen
@@ -196,9 +185,7 @@ impl<S: Signer> Replica<S> {
         for (seq, digest) in reproposals.slots() {
             self.record_batch(seq, digest, out);
         }
-        if !mutant(Mutant::ForgetNewView) {
-            out.record(Record::NewView(new_view.clone()));
-        }
+        out.record(Record::NewView(new_view.clone()));
         if let CheckpointProof::Checkpoint(certificate) = &reproposals.min {
             self.adopt_checkpoint(certificate.clone(), out);
         }
@@ -212,10 +199,8 @@ impl<S: Signer> Replica<S> {
             let _ = self.flow.pool.insert_forwarded(request, me, now.monotonic);
         }
         out.report(Report::ViewActive { view: self.view.number(), primary: self.primary() });
-        #[cfg(feature = "mutants")]
-        self.misread_new_view(reproposals, out);
         for (seq, _) in reproposals.slots() {
-            self.prepare_reproposed(now, seq, out);
+            self.prepare_reproposed(seq, out);
             self.advance(seq, out);
         }
         self.replay_buffered(now, out);
@@ -268,7 +253,7 @@ impl<S: Signer> Replica<S> {
 
     /// V8, V9: sends PREPARE for the re-proposed slot `seq` once this replica has the batch. If the
     /// slot holds the null batch, there is no batch to wait for.
-    pub(crate) fn prepare_reproposed(&mut self, now: Now, seq: Seq, out: &mut Outbox) {
+    pub(crate) fn prepare_reproposed(&mut self, seq: Seq, out: &mut Outbox) {
         if !self.view.is_active()
             || !self.can_vote()
             || self.is_primary()
@@ -290,7 +275,7 @@ impl<S: Signer> Replica<S> {
             return;
         };
         let own_vote = self.safety.vote(seq, StatementKind::Prepare);
-        if (!slot.holds_batch(&digest) && !mutant(Mutant::PrepareWithoutBatch))
+        if !slot.holds_batch(&digest)
             || own_vote.is_some_and(|vote| vote.statement.view() == Some(view))
             || self.committed_another(seq, &digest)
             || self.safety.abstains(view, seq)
@@ -298,11 +283,6 @@ impl<S: Signer> Replica<S> {
             return;
         }
         let batch = slot.batches.get(&digest).cloned();
-        if let Some(batch) = batch.as_ref().filter(|_| mutant(Mutant::CheckClockOfReproposals))
-            && self.check_batch(now, batch) != Verdict::Accepted
-        {
-            return;
-        }
         self.record_batch(seq, digest, out);
         if let Some(batch) = batch.filter(|_| seq > self.progress.committed()) {
             self.flow.pool.assign(seq, &batch);

@@ -2,7 +2,6 @@
 //! V8).
 
 use quorate_crypto::null_batch_digest;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     CertificateKind, CheckpointProof, Digest, Members, Parameters, PreparedCertificate, ReplicaId, Seq,
@@ -55,8 +54,7 @@ pub(crate) fn is_valid(view_change: &ViewChange, members: &Members, parameters: 
         entry.epoch == epoch
             && entry.view < view
             && entry.seq > stable_checkpoint
-            && (entry.seq <= stable_checkpoint.plus(parameters.window)
-                || mutant(Mutant::PreparedBeyondWindow))
+            && entry.seq <= stable_checkpoint.plus(parameters.window)
     };
     signed.epoch == epoch && proven && increasing && view_change.prepared.iter().all(entry)
 }
@@ -78,7 +76,7 @@ pub(crate) fn compute_reproposals(view_changes: &[Arc<ViewChange>]) -> Reproposa
     for entry in view_changes.iter().flat_map(|view_change| &view_change.prepared) {
         if entry.seq > min.height() {
             let best = highest.entry(entry.seq).or_insert((entry.view, entry.digest));
-            if (entry.view > best.0) != mutant(Mutant::ReproposeLowestView) {
+            if entry.view > best.0 {
                 if entry.digest != best.1 {
                     hit("a slot of O is chosen among two views");
                 }
@@ -150,22 +148,10 @@ pub(crate) fn verify_new_view(
     let valid = named
         .iter()
         .all(|view_change| view_change.view() == *view && is_valid(view_change, members, parameters));
-    if members.primary(*view) != signer
-        || (!distinct && !mutant(Mutant::CountViewChangeMessages))
-        || !exactly_q
-        || !valid
-    {
+    if members.primary(*view) != signer || !distinct || !exactly_q || !valid {
         return None;
     }
     let reproposals = compute_reproposals(named);
-    if mutant(Mutant::AcceptPartialReproposals) && reproposals.min.height() == *min {
-        // Injected bug m28, which the tests must catch: accept a NEW-VIEW that omits prepared
-        // slots.
-        let subset = proposals
-            .iter()
-            .all(|digest| *digest == null_batch_digest() || reproposals.proposals.contains(digest));
-        return subset.then(|| Reproposals { proposals: proposals.clone(), ..reproposals });
-    }
     (reproposals.min.height() == *min && reproposals.proposals == *proposals).then_some(reproposals)
 }
 

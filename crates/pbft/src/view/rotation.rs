@@ -5,22 +5,19 @@ use crate::outbox::{Outbox, Report};
 use crate::replica::Replica;
 use crate::timers::Timer;
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Message, Monotonic, Notice, Suspicion, View};
 
 impl<S: Signer> Replica<S> {
     /// Whether this replica counts the busy time of its view.
     fn has_term(&self) -> bool {
-        let rotates = self.n() > 1 && !self.role.is_pair() && !mutant(Mutant::LeadForEver);
-        rotates && self.view.is_active() && self.can_vote()
+        self.n() > 1 && !self.role.is_pair() && self.view.is_active() && self.can_vote()
     }
 
     /// V13: whether a member has left this view, and waits in the next.
     pub(super) fn member_waits(&self) -> bool {
         let next = self.view.number().next();
         self.view.view_changes().values().any(|held| held.view() == next)
-            && !mutant(Mutant::AbandonStragglers)
     }
 
     /// V15: counts the term, and tells the peers when it is overdue. Runs after every input.
@@ -73,8 +70,10 @@ impl<S: Signer> Replica<S> {
         if self.view.view_changes().get(&primary).is_some_and(|held| held.view() > self.view.number()) {
             return Some(Monotonic::default());
         }
-        let is_absent = |_: &Monotonic| !self.is_primary() && !mutant(Mutant::AwaitAbsentPrimary);
-        self.monitor.presence.skips_at(primary, timeout, self.flow.round_trip()).filter(is_absent)
+        self.monitor
+            .presence
+            .skips_at(primary, timeout, self.flow.round_trip())
+            .filter(|_| !self.is_primary())
     }
 
     /// V16: suspects the awaited view if its primary is absent. Call this once a quorum has asked for the view.

@@ -8,7 +8,6 @@ use crate::timers::Timer;
 use crate::verdict::{Ignored, Verdict};
 use crate::view::view_state::{RequestTimer, TimedWork};
 use quorate_crypto::Signer;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{Message, Notice, Now, Suspicion};
 
@@ -122,9 +121,6 @@ impl<S: Signer> Replica<S> {
             .map(|work| RequestTimer { view: self.view.number(), work });
         let before = self.view.bind_request_timer(wanted);
         if before == wanted {
-            return;
-        }
-        if mutant(Mutant::BlameForNewestRequest) && self.timers.is_set(Timer::Request) {
             return;
         }
         match wanted.map(|timer| timer.work.limit(&self.facts(), &self.flow)) {

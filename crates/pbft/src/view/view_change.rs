@@ -9,7 +9,6 @@ use crate::timers::Timer;
 use crate::verdict::{Evidence, Ignored, Verdict};
 use crate::view::reproposals;
 use quorate_crypto::{Signer, checkpoint_proof_digest, prepared_set_digest};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::probes::hit;
 use quorate_types::{
     CheckpointProof, Message, Now, Record, ReplicaId, SignedStatement, Statement, Suspicion, View, ViewChange,
@@ -29,8 +28,6 @@ impl<S: Signer> Replica<S> {
             self.start_view_change(now, to, self.planned_reason().unwrap_or(reason), out);
             self.await_new_view(now, out);
         }
-        #[cfg(feature = "mutants")]
-        self.rebuild_view_change(out);
     }
 
     /// V15, V16: why the present view ends, if nothing is wrong with it.
@@ -46,7 +43,7 @@ impl<S: Signer> Replica<S> {
 
     /// The view to which this replica must change now, if any, and why.
     fn view_to_start(&self) -> Option<(View, ViewChangeReason)> {
-        let blocking = if mutant(Mutant::JoinOneViewChange) { 1 } else { self.quorums().blocking() };
+        let blocking = self.quorums().blocking();
         if let Some(view) = self.joined_view(blocking) {
             return Some((view, ViewChangeReason::Joined));
         }
@@ -74,8 +71,7 @@ impl<S: Signer> Replica<S> {
             .map(|(_, view_change)| view_change.view())
             .collect();
         views.sort_unstable_by(|a, b| b.cmp(a));
-        let place = if mutant(Mutant::JoinLowestView) { views.len().saturating_sub(1) } else { blocking - 1 };
-        views.get(place).copied().filter(|view| *view > self.view.number())
+        views.get(blocking - 1).copied().filter(|view| *view > self.view.number())
     }
 
     /// V1: how many members, including this replica, want to leave the current view. A member wants
@@ -134,9 +130,7 @@ impl<S: Signer> Replica<S> {
         self.safety.leave_for(to);
         self.timers.cancel(Timer::NewView);
         let view_change = Arc::new(self.build_view_change(out));
-        if !mutant(Mutant::ForgetViewChange) {
-            out.record(Record::ViewChange(view_change.clone()));
-        }
+        out.record(Record::ViewChange(view_change.clone()));
         self.view.keep_own_view_change(view_change.clone());
         out.report(Report::ViewChangeStarted { view: to, reason });
         let message = Message::ViewChange(view_change);
@@ -146,7 +140,7 @@ impl<S: Signer> Replica<S> {
     }
 
     /// V2: signs a VIEW-CHANGE with the stable checkpoint and all prepared certificates above it.
-    pub(crate) fn build_view_change(&mut self, out: &mut Outbox) -> ViewChange {
+    fn build_view_change(&mut self, out: &mut Outbox) -> ViewChange {
         let stable_checkpoint = self.progress.stable_checkpoint();
         let above = self.slots.range(stable_checkpoint.next()..);
         let prepared: Vec<_> = above.filter_map(|(_, slot)| slot.prepared.clone()).collect();
@@ -206,9 +200,7 @@ impl<S: Signer> Replica<S> {
         if self.view.is_active() {
             return self.timers.cancel(Timer::NewView);
         }
-        if self.view.suspicion().is_some()
-            || !(self.quorum_has_left() || mutant(Mutant::TimeNewViewWithoutQuorum))
-        {
+        if self.view.suspicion().is_some() || !self.quorum_has_left() {
             return;
         }
         if !self.timers.is_set(Timer::NewView) {
@@ -224,10 +216,8 @@ impl<S: Signer> Replica<S> {
 
     /// How many members have sent VIEW-CHANGEs for this view or a higher one.
     pub(crate) fn view_changes_for_pending(&self) -> u16 {
-        let counts = |view: View| {
-            view == self.view.number() || (view > self.view.number() && !mutant(Mutant::CountExactViewOnly))
-        };
-        let arrived = self.view.view_changes().values().filter(|held| counts(held.view())).count();
+        let arrived =
+            self.view.view_changes().values().filter(|held| held.view() >= self.view.number()).count();
         u16::try_from(arrived).unwrap_or(u16::MAX)
     }
 
@@ -278,7 +268,7 @@ impl<S: Signer> Replica<S> {
     /// a further one counts.
     fn judge_timeout(&mut self) {
         let timed_out = self.view.is_active() && self.view.suspicion() == Some(Suspicion::RequestTimeout);
-        if timed_out && self.view.note_timeout() && !mutant(Mutant::KeepShortTimeout) {
+        if timed_out && self.view.note_timeout() {
             hit("a timeout doubles after a second slow view");
             self.double_timeout();
         }
@@ -286,9 +276,6 @@ impl<S: Signer> Replica<S> {
 
     /// V6: doubles the view timeout, up to its maximum.
     pub(crate) fn double_timeout(&mut self) {
-        if mutant(Mutant::ConstantTimeout) {
-            return;
-        }
         self.view.double_timeout(self.config.parameters.view_timeout_max());
         if self.view.timeout() >= self.config.parameters.view_timeout() * 8 {
             hit("a timeout is eight times the first");

@@ -255,10 +255,4 @@ impl ViewState {
         self.restore(new_view.view(), true);
         self.new_view = Some(new_view);
     }
-
-    /// Injected bug m52: a NEW-VIEW resets the timeout.
-    #[cfg(feature = "mutants")]
-    pub(crate) fn reset_timeout(&mut self, timeout: Duration) {
-        self.timeout = timeout;
-    }
 }

@@ -2,7 +2,7 @@
 
 use super::ledger::Ledger;
 use super::timers::{GRACE, Kind};
-use super::{Error, Shared, mutants, until};
+use super::{Error, Shared, until};
 use crate::judge::Verdict;
 use quorate_types::coord::{Code, Ending, LeaseId, RULES, Request};
 use quorate_types::roles::KeyRange;
@@ -58,9 +58,10 @@ pub(super) async fn end_expired(shared: Arc<Shared>, ledger: impl Ledger, kind: 
         let now = Instant::now();
         shared.barrier().await;
         let due = std::iter::from_fn(|| timers.take_due(kind, now)).take(MAX_REVOKING);
-        let expired = due.map(|(id, serial)| {
-            let serial = (!mutants::is_on(mutants::NO_SERIAL)).then_some(serial);
-            Expired { id, revocation: Request::Revoke { id, serial }, units: None }
+        let expired = due.map(|(id, serial)| Expired {
+            id,
+            revocation: Request::Revoke { id, serial: Some(serial) },
+            units: None,
         });
         let mut expired: Vec<_> = expired.collect();
         if kind == Kind::Narrower && !expired.is_empty() {

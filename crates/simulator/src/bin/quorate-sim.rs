@@ -6,12 +6,12 @@ mod twins;
 #[path = "quorate-sim/worst.rs"]
 mod worst;
 
-#[cfg(feature = "mutants")]
 #[path = "quorate-sim/mutants.rs"]
 mod mutants;
 
 use quorate_simulator::campaign::{Campaign, Total, publish};
 use quorate_simulator::draw::Draw;
+use quorate_simulator::mutants::{BUILT_IN, Mutant, NOT_BUILT_IN, activate};
 use quorate_simulator::seed::contracts::{contracts_draw, run_contracts_draw};
 use quorate_simulator::seed::pairs::{PairDraw, run_pair_draw};
 use quorate_simulator::seed::roles::{roles_draw, run_roles_draw};
@@ -21,7 +21,6 @@ use quorate_simulator::{
     Failure, Report, contracts_story, pair_story, roles_story, run_contracts_seed, run_draw, run_pair_seed,
     run_reopening_seed, run_roles_seed, run_seed, shrink, story, trades_story,
 };
-use quorate_types::mutants::Mutant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -76,9 +75,9 @@ With --count:
 A run of 1,000 seeds or more fails if it injected too few faults. With the feature `probes`, a run
 of 20,000 seeds or more also fails if an event listed in crates/types/src/probes.rs never occurred.
 
-With the feature `mutants`:
-  --mutant m11     run with this deliberate mistake
-  --mutants N      count how many seeds it takes to detect each deliberate mistake (at most N)
+In target/mutants, the copy of the sources that `.ci/full mutants` makes:
+  --mutant m11     run with this deliberate bug of tests/mutants/table.toml
+  --mutants N      count how many seeds it takes to detect each deliberate bug (at most N)
   --starts N       repeat --mutants with N different first seeds (default 5)";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -169,8 +168,11 @@ fn options() -> Result<Options, String> {
             std::process::exit(0);
         }
         let value = arguments.next().ok_or_else(|| format!("{name} needs a value\n{USAGE}"))?;
-        if name == "--mutant" && quorate_types::mutants::BUILT_IN {
-            let unknown = || format!("there is no mutant {value:?}; crates/types/src/mutants.rs lists them");
+        if matches!(name.as_str(), "--mutant" | "--mutants") && !BUILT_IN {
+            return Err(NOT_BUILT_IN.to_owned());
+        }
+        if name == "--mutant" {
+            let unknown = || format!("there is no mutant {value:?}; tests/mutants/table.toml lists them");
             options.mutant = Some(Mutant::of_id(&value).ok_or_else(unknown)?);
             continue;
         }
@@ -209,9 +211,7 @@ fn options() -> Result<Options, String> {
                 options.members = members.ok_or("--members must be from 4 to 31")?;
             }
             "--twins-trace" => options = one(Task::TwinsTrace),
-            "--mutants" if quorate_types::mutants::BUILT_IN => {
-                (options.count, options.task) = (number, Task::Mutants);
-            }
+            "--mutants" => (options.count, options.task) = (number, Task::Mutants),
             _ => return Err(format!("unknown option {name}\n{USAGE}")),
         }
     }
@@ -233,11 +233,6 @@ fn options() -> Result<Options, String> {
         options.jobs = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     }
     Ok(options)
-}
-
-fn activate(_mutant: Option<Mutant>) {
-    #[cfg(feature = "mutants")]
-    quorate_types::mutants::activate(_mutant);
 }
 
 /// The result of a seed: a report, a violated property, or a panic.
@@ -454,10 +449,7 @@ fn main() -> ExitCode {
             activate(options.mutant);
             twins::trace(options.from)
         }
-        #[cfg(feature = "mutants")]
         Task::Mutants => mutants::measure(&options),
-        #[cfg(not(feature = "mutants"))]
-        Task::Mutants => ExitCode::from(2),
         Task::Shrink => {
             activate(options.mutant);
             let draw = match options.kind {

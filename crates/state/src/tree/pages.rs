@@ -5,7 +5,6 @@ use super::merkle::Change;
 use super::node::{Link, Node, Place, Target};
 use super::outline::{LargeLeaf, LargePage};
 use super::{damaged, page, prefetch, row};
-use quorate_types::mutants::{Mutant, mutant};
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
@@ -152,7 +151,7 @@ impl Backing {
         };
         link.target =
             leaf.map_or(Target::Page(place), |leaf| Target::Large(Arc::new(LargePage { place, leaf })));
-        link.oldest = if mutant(Mutant::ForgetOldPages) { address } else { link.oldest.min(address) };
+        link.oldest = link.oldest.min(address);
         link.page_bytes += u64::from(length);
         Ok(())
     }
@@ -265,7 +264,7 @@ impl Pages {
         row::with_buffer(|bytes| {
             bytes.resize(place.length as usize, 0);
             reader.read(place.address, bytes)?;
-            if page::checksum(bytes) != place.checksum && !mutant(Mutant::TrustPages) {
+            if page::checksum(bytes) != place.checksum {
                 return Err(is_damaged());
             }
             page::decode(bytes).ok_or_else(is_damaged)

@@ -7,7 +7,6 @@ use super::{BlockStore, Entry, name_of, numbers_on, oldest_kept};
 use crate::disk::Disk;
 use crate::frame::Position;
 use quorate_types::Seq;
-use quorate_types::mutants::{Mutant, mutant};
 use std::io;
 
 impl<D: Disk> BlockStore<D> {
@@ -130,9 +129,6 @@ impl<D: Disk> BlockStore<D> {
     /// have failed. After a failed sync the operating system treats the unwritten pages as clean,
     /// so simply syncing again would write nothing.
     fn write_again(&mut self, end: Position, durable: Seq) -> io::Result<()> {
-        if mutant(Mutant::TrustUnsyncedBlocks) {
-            return Ok(());
-        }
         self.dirty.push(end.file);
         let proven = self.at(durable).map_or(Position::default(), |at| self.blocks[at].block.end());
         if proven >= end {

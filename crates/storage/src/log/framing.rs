@@ -7,7 +7,6 @@
 use crate::frame::{self, Frame, FrameBinding, Position};
 use crate::older;
 use quorate_types::Record;
-use quorate_types::mutants::{Mutant, mutant};
 
 /// The size of the salt.
 const SALT_BYTES: usize = 16;
@@ -99,9 +98,6 @@ impl<'a> Frames<'a> {
     pub(super) fn prove_synced(&self, damaged: Position, mark: Option<Position>) -> bool {
         let proves = |frame: Frame<'_>| frame.mark > damaged;
         match self.framing {
-            _ if mutant(Mutant::IgnoreSalt) => (damaged.offset + 1..self.bytes.len())
-                .filter_map(|at| self.binding.read(self.bytes, at))
-                .any(proves),
             // Only frames that the log wrote begin with the salt, and those do not overlap. So the
             // search hashes each byte at most once.
             Framing::Salted(salt) => (damaged.offset + 1..self.bytes.len())

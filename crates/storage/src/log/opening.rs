@@ -5,7 +5,6 @@ use super::{LogError, RecoveredLog, SegmentedLog, Tail};
 use crate::disk::Disk;
 use crate::frame::Position;
 use quorate_codec::decode_record;
-use quorate_types::mutants::{Mutant, mutant};
 
 impl<D: Disk> SegmentedLog<D> {
     pub(super) fn recover(&mut self) -> Result<RecoveredLog, LogError> {
@@ -65,7 +64,7 @@ impl<D: Disk> SegmentedLog<D> {
     /// each segment. Earlier writes need no repeating: the mark in a frame records how far the log
     /// had been synced, and the marks cover those writes.
     fn make_durable(&mut self, segments: &[Segment]) -> Result<(), LogError> {
-        for segment in segments.iter().filter(|_| !mutant(Mutant::TrustUnsyncedLog)) {
+        for segment in segments {
             let name = name_of(segment.number);
             let unproven = &segment.bytes[segment.proven()..segment.end];
             self.disk.write_at(&name, segment.proven() as u64, unproven)?;
@@ -137,7 +136,7 @@ fn check_end(
     match written {
         Some(written) if segment.end < written => corrupt,
         Some(_) => Ok(()),
-        None if segment.has_lost_synced_frame() && !mutant(Mutant::AcceptDamagedLog) => corrupt,
+        None if segment.has_lost_synced_frame() => corrupt,
         None => {
             let torn = segment.torn_bytes();
             if torn > 0 {

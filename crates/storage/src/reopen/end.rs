@@ -17,7 +17,6 @@ use quorate_crypto::genesis_ledger_id;
 use quorate_ledger::reopen::has_opening;
 use quorate_ledger::tree::{PageLog, TreeSizes};
 use quorate_ledger::{LedgerError, Machine, Program, SharedState, genesis_header};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Epoch, Genesis, Header, LedgerId, LedgerTime, Seq, Transaction};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -408,9 +407,8 @@ impl<'a> Finder<'a> {
             let is_unused = log.is_empty && matches!(of.state, StateAt::Nowhere);
             witnesses.push(Witness { store, log, is_sealed, is_unused, is_damaged: self.flaws.has(at) });
         }
-        let first = if mutant(Mutant::CheckLastEpochOnly) { last } else { run.first_open };
         let mut names = Vec::new();
-        for epoch in (first.get()..=last.get()).map(Epoch::new) {
+        for epoch in (run.first_open.get()..=last.get()).map(Epoch::new) {
             let members = run.machine.members(epoch).expect("the state must list the members of its epochs");
             // A pair's primary has logged every slot of its epoch (P5).
             let decided = (members.is_pair() && run.header.epoch == epoch).then_some(end);

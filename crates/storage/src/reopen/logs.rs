@@ -5,7 +5,6 @@ use super::error::ReopenError;
 use super::source::{Flaws, Source};
 use crate::log::Fault;
 use quorate_crypto::{CheckedRecord, HashedBatch, null_batch_digest};
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{
     BlockCertificate, CertifiedBlock, CheckpointProof, Digest, Epoch, Record, ReplicaId, Seq, Statement, View,
 };
@@ -148,7 +147,7 @@ impl Logs {
             outline.top = outline.top.max(local).max(stable).max(slot.unwrap_or(Seq::ZERO));
             outline.local_checkpoint = outline.local_checkpoint.max(local);
             outline.stable_checkpoint = outline.stable_checkpoint.max(stable);
-            if let Some(epoch) = epoch.filter(|_| !mutant(Mutant::ReopenWithoutLogs)) {
+            if let Some(epoch) = epoch {
                 by_epoch.entry(epoch).or_default().push(record);
             }
         }
@@ -207,14 +206,11 @@ impl Logs {
     /// The batch for slot `seq` of `epoch`: the committed one, or else the one that was prepared in
     /// the highest view (V7). Slots that an earlier epoch decided beyond its end are void (G2).
     pub(super) fn choose(&self, epoch: Epoch, seq: Seq) -> Result<Option<Choice>, ReopenError> {
-        let void = || self.slots.get(&(epoch.previous(), seq)).filter(|_| mutant(Mutant::ReopenBeyondEpoch));
-        let Some(slot) = void().or(self.slots.get(&(epoch, seq))) else { return Ok(None) };
+        let Some(slot) = self.slots.get(&(epoch, seq)) else { return Ok(None) };
         if slot.committed.len() > 1 {
             return Err(ReopenError::TwoChains { height: seq });
         }
-        let prepared =
-            if mutant(Mutant::ReopenLowestView) { slot.prepared.first() } else { slot.prepared.last() };
-        let prepared = prepared.map(|(_, digest)| digest).filter(|_| !mutant(Mutant::ReopenCommittedOnly));
+        let prepared = slot.prepared.last().map(|(_, digest)| digest);
         let Some(digest) = slot.committed.keys().next().or(prepared) else { return Ok(None) };
         let batch = self.batches.get(digest).cloned();
         let is_held = batch.is_some() || *digest == null_batch_digest();

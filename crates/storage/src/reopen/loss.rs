@@ -2,7 +2,6 @@
 
 use super::logs::Outline;
 use super::source::Store;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::{Epoch, LedgerId, Member, Members, ReplicaId, Seq};
 use std::fmt;
 use std::path::PathBuf;
@@ -117,7 +116,7 @@ impl Witness<'_> {
         if !is_admitted && *vote != member.vote && *node != member.name {
             return Some(Doubt::Absent);
         }
-        if !is_admitted && !mutant(Mutant::CountLearnersStore) {
+        if !is_admitted {
             return Some(Doubt::Learner);
         }
         // An outdated disk notes the epoch of its own log, but may lack votes of later epochs too.
@@ -129,11 +128,11 @@ impl Witness<'_> {
             is_admitted && logged.is_some_and(|slot| (self.log.epoch, self.log.top) < (epoch, slot));
         [
             (!self.is_sealed, Doubt::NotSealed),
-            (has_lost && !mutant(Mutant::IgnoreLostVotes), Doubt::LostVotes),
+            (has_lost, Doubt::LostVotes),
             (self.log.epoch > epoch, Doubt::LaterEpoch),
             (self.is_damaged, Doubt::Damaged),
             (self.is_unused, Doubt::Unused),
-            (is_behind && !mutant(Mutant::IgnoreLostVotes), Doubt::Outdated),
+            (is_behind, Doubt::Outdated),
         ]
         .into_iter()
         .find_map(|(holds, doubt)| holds.then_some(doubt))
@@ -160,7 +159,7 @@ pub(super) fn count(
             missing.push((member.name.clone(), worst));
         }
     }
-    let needed = members.quorums().blocking() - usize::from(mutant(Mutant::TooFewSealedStores));
+    let needed = members.quorums().blocking();
     let loss = (counted.len() < needed).then(|| Loss::TooFewStores {
         epoch,
         needed,

@@ -3,7 +3,6 @@
 use super::{ContractRecord, MAX_PARTS};
 use crate::access::{flag, read_text};
 use crate::layout::{LayoutError, Reader, Writer};
-use crate::mutants::{Mutant, mutant};
 use crate::{Digest, Seq};
 
 /// Names a module, and says where the state has its bytes.
@@ -79,15 +78,11 @@ impl ContractChange {
     ) -> Result<ContractRecord, ContractRefusal> {
         let hash_now = old.map(|old| old.module.hash);
         match (self, old) {
-            (Self::Deploy { module, replaces, .. }, _)
-                if *replaces == hash_now || mutant(Mutant::ReplaceAnyModule) =>
-            {
-                Ok(ContractRecord {
-                    paused: old.is_some_and(|old| old.paused),
-                    deployed: height,
-                    module: module.clone(),
-                })
-            }
+            (Self::Deploy { module, replaces, .. }, _) if *replaces == hash_now => Ok(ContractRecord {
+                paused: old.is_some_and(|old| old.paused),
+                deployed: height,
+                module: module.clone(),
+            }),
             (_, None) => Err(ContractRefusal::NoSuchContract),
             (Self::Pause { .. }, Some(old)) if old.paused => Err(ContractRefusal::AlreadyPaused),
             (Self::Pause { .. }, Some(old)) => Ok(ContractRecord { paused: true, ..old.clone() }),

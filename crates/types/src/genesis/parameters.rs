@@ -3,7 +3,6 @@
 use super::GenesisError;
 use crate::access::ViewTimeouts;
 use crate::limits;
-use crate::mutants::{Mutant, mutant};
 use crate::time::LedgerTime;
 use std::time::Duration;
 
@@ -86,7 +85,7 @@ impl Parameters {
     pub fn remembers(&self, valid_until: LedgerTime, time: LedgerTime) -> bool {
         let forgotten =
             valid_until.0.saturating_sub(self.max_validity_ms).saturating_add(self.evict_after_ms);
-        time.0 < forgotten || mutant(Mutant::ProveExpiryTooLate)
+        time.0 < forgotten
     }
 
     /// Suppose that transactions A and B have the same session and number, A expires at

@@ -10,7 +10,6 @@ pub(super) fn run(context: &Context) {
     let document = VERSION.of(&Version {
         version,
         format: quorate_types::limits::STORE_FORMAT,
-        mutants: quorate_types::mutants::BUILT_IN,
         commit,
         os: std::env::consts::OS,
         arch: std::env::consts::ARCH,
@@ -22,8 +21,6 @@ pub(super) fn run(context: &Context) {
 struct Version {
     version: &'static str,
     format: u32,
-    /// Whether this build contains the deliberate mistakes that tests use.
-    mutants: bool,
     commit: &'static str,
     os: &'static str,
     arch: &'static str,

@@ -10,7 +10,6 @@ use crate::governance::{GovernanceCall, members};
 use crate::namespace::BlockState;
 use crate::registry::{approvals, person, persons, read_record, registry_mode};
 use quorate_state::tree::Changes;
-use quorate_types::mutants::{Mutant, mutant};
 use quorate_types::roles::PendingChanges;
 use quorate_types::rules::AccessRules;
 use quorate_types::{
@@ -314,7 +313,7 @@ impl<'s, 'b> Draft<'s, 'b> {
                 }
             }
             self.set_record(key, &record);
-            next = record.previous.filter(|_| !mutant(Mutant::KeepOtherKeys));
+            next = record.previous;
         }
         Ok(())
     }

@@ -4,10 +4,9 @@
 
 use crate::{Kind, Options, publish_result};
 use quorate_simulator::mutants::{
-    Detection, OF_CONTRACTS, OF_GREED, OF_PAIRS, OF_REOPENING, OF_ROLES, OF_TRADES, noticed_by_seeds,
-    run_against, table,
+    Detection, Mutant, OF_CONTRACTS, OF_GREED, OF_PAIRS, OF_REOPENING, OF_ROLES, OF_TRADES, activate,
+    noticed_by_seeds, run_against, table,
 };
-use quorate_types::mutants::{Mutant, activate};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
 use std::process::ExitCode;
@@ -51,7 +50,7 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
     let kills = kills.into_inner().expect("no thread panics while it holds the lock");
     let mut detections = Vec::new();
     println!(
-        "| mutant | mistake | property that fails first | seeds needed, for each first seed | median |\n|---|---|---|---|---|"
+        "| mutant | name | property that fails first | seeds needed, for each first seed | median |\n|---|---|---|---|---|"
     );
     for (at, mutant) in wanted.iter().enumerate() {
         let starts: Vec<Kill> = kills.range((at, 0)..(at + 1, 0)).map(|(_, kill)| *kill).collect();
@@ -63,9 +62,8 @@ pub(crate) fn measure(options: &Options) -> ExitCode {
         let properties: BTreeSet<&str> = starts.iter().flatten().map(|(_, property)| *property).collect();
         let median = seeds[seeds.len() / 2];
         println!(
-            "| {} | {} | {} | {} | {} |",
+            "| {} | {mutant:?} | {} | {} | {} |",
             mutant.id(),
-            mutant.mistake(),
             Vec::from_iter(properties.iter().copied()).join("; "),
             listed.join(", "),
             text(median)

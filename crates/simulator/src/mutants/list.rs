@@ -1,0 +1,151 @@
+//! The names of the mutants. `tests/mutants/table.toml` says what each does, and has its code.
+
+macro_rules! mutants {
+    ($($name:ident $id:literal)*) => {
+        /// A deliberate bug.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Mutant {
+            $($name,)*
+        }
+
+        impl Mutant {
+            /// All mutants.
+            pub const ALL: &[Self] = &[$(Self::$name),*];
+
+            /// The mutant's id, as used in the table and by `quorate-sim --mutant`.
+            pub const fn id(self) -> &'static str {
+                match self { $(Self::$name => $id,)* }
+            }
+
+            /// The mutant whose id is `id`, if any.
+            pub fn of_id(id: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|mutant| mutant.id() == id)
+            }
+        }
+    };
+}
+
+mutants! {
+    CountPrimaryPrepare "m1"
+    ReproposeLowestView "m2"
+    CountViewChangeMessages "m3"
+    FixedQuorum "m4"
+    MixViewsInQuorum "m5"
+    IgnoreVotedDigest "m6"
+    PreparedBeyondWindow "m7"
+    JoinOneViewChange "m8"
+    JoinLowestView "m9"
+    TimeNewViewWithoutQuorum "m10"
+    ConstantTimeout "m11"
+    AnyExecutionRestartsTimer "m12"
+    BlameForNewestRequest "m13"
+    VoteAfterViewChange "m14"
+    RebuildViewChange "m15"
+    SendBeforeSync "m16"
+    ForgetViewChange "m17"
+    IgnoreFailedSync "m18"
+    LocalCheckpointBeforeDurable "m19"
+    AcceptDamagedLog "m20"
+    SessionsOutsideState "m21"
+    RememberLastNumberOnly "m22"
+    ExecuteAgainInNewView "m23"
+    RollBackInNewView "m24"
+    SkipFirstSlot "m25"
+    NullBatchIsEmptyBatch "m26"
+    AcceptOldNewView "m27"
+    AcceptPartialReproposals "m28"
+    PrepareWithoutBatch "m29"
+    ForgetNewView "m30"
+    LocalCheckpointBeforeExecution "m31"
+    WeakCheckpoint "m32"
+    AcceptUncertifiedBlock "m33"
+    AcceptOtherStatePart "m34"
+    InstallBlocksFirst "m35"
+    UnsignedEpoch "m36"
+    UnsignedLedger "m37"
+    AcceptOtherEpoch "m38"
+    KeepReplacedKey "m39"
+    VoteAfterLostDisk "m40"
+    KeepAllFutureMessages "m43"
+    UnlimitedRepair "m44"
+    CheckClockOfReproposals "m45"
+    CountExactViewOnly "m46"
+    AttestBeforeDurable "m47"
+    AttestAfterRestart "m48"
+    ReportEndedEpoch "m49"
+    ShowVoidAsOutcome "m50"
+    ProveExpiryTooLate "m51"
+    NewViewResetsTimeout "m52"
+    NewViewWithoutBatch "m53"
+    PrepareReservedSlots "m54"
+    KeepPrimaryAfterRestart "m55"
+    ExecuteBeyondEpoch "m56"
+    SuspectOldVotes "m57"
+    CacheWithoutSignature "m58"
+    TolerateSlowPrimary "m59"
+    WithholdExecutedProposals "m60"
+    WaitForFullWindow "m61"
+    AttestChangedResult "m62"
+    AbandonStragglers "m63"
+    ReuseKey "m64"
+    TrustLeaseHoldersClock "m65"
+    TrustUnsyncedLog "m66"
+    TrustUnsyncedBlocks "m67"
+    TrustUnsyncedNames "m68"
+    IgnoreClockDifference "m70"
+    CountSignerTwice "m71"
+    TooFewAnswersToHello "m72"
+    ForgetPreparedCertificate "m73"
+    KeepShortTimeout "m74"
+    KeepOtherKeys "m75"
+    KeepRemovedRequests "m76"
+    EndKeysWithoutBlock "m77"
+    TrustPages "m78"
+    ForgetOldPages "m79"
+    CommitUnsyncedPages "m80"
+    RemovePagesEarly "m81"
+    TrustUnsyncedCheckpoint "m82"
+    FullWindowRestartsTimer "m83"
+    IgnoreSalt "m84"
+    CountStandbyAttest "m85"
+    CountStandbyMark "m86"
+    ReserveInPair "m87"
+    AbdicateInPair "m88"
+    AwaitStandbyHello "m89"
+    RotatePairPrimary "m90"
+    AttestBeforeStored "m91"
+    IgnoreOwnCheckpoint "m92"
+    HandOverAlone "m93"
+    ReopenWithoutLogs "m94"
+    ReopenCommittedOnly "m95"
+    ReopenLowestView "m96"
+    ReopenBeyondEpoch "m97"
+    CountLearnersStore "m98"
+    IgnoreLostVotes "m99"
+    CheckLastEpochOnly "m100"
+    TooFewSealedStores "m101"
+    OpenWithoutGap "m102"
+    RolesOfLatestKey "m103"
+    RangeIncludesEnd "m104"
+    CheckFirstOperation "m105"
+    FreeFailures "m106"
+    EmptyDefaultAllowsAll "m107"
+    ChargeVoid "m108"
+    IgnoreFuelDebt "m109"
+    RunPausedContract "m110"
+    ReplaceAnyModule "m111"
+    ResendAtOnce "m112"
+    OneQueueForAllKeys "m113"
+    HandOverEverything "m114"
+    DropInSilence "m115"
+    IgnoreFailedMessage "m116"
+    MessageWithoutRight "m117"
+    ClientOfIsItself "m118"
+    OneMemberAgrees "m119"
+    TolerateBadService "m120"
+    ForgetLostRequests "m121"
+    IgnoreBlockTime "m122"
+    KeepLateRequests "m123"
+    LeadForEver "m124"
+    AwaitAbsentPrimary "m125"
+}
