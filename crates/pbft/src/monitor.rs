@@ -50,6 +50,6 @@ impl Monitor {
     /// Notes that this replica has executed block `seq`, whose time is `time`.
     pub(crate) fn note_executed(&mut self, facts: &Facts<'_>, now: Now, seq: Seq, time: LedgerTime) {
         self.judge_time(facts, now, seq, time);
-        self.presence.note_block(now.monotonic);
+        self.presence.note_block(seq, now.monotonic);
     }
 }

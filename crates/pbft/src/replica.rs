@@ -203,12 +203,13 @@ impl<S: Signer> Replica<S> {
             return Verdict::Ignored(Ignored::WrongSender);
         }
         self.hear_primary(Some(now.monotonic));
-        let signer = match &message {
-            CheckedMessage::Vote(signed) => Some(signed.signer),
-            CheckedMessage::ViewChange(view_change) => Some(view_change.statement.signer),
+        let signed = match &message {
+            CheckedMessage::Vote(signed) => Some(signed),
+            CheckedMessage::ViewChange(view_change) => Some(&view_change.statement),
             _ => None,
         };
-        self.monitor.presence.note_message(from, signer == Some(from), now.monotonic);
+        let own = signed.filter(|signed| signed.signer == from).map(|signed| &signed.statement);
+        self.monitor.presence.note_message(from, own, now.monotonic);
         // Take nothing from such a message: its record would hide the loss from the next start.
         if self.finds_lost_votes(&message, out) {
             return Verdict::Ignored(Ignored::TooFarAhead);

@@ -28,8 +28,8 @@ const LIGHTER: u64 = 8;
 const REGARD: Duration = Duration::from_secs(3);
 /// A key rests only for what it owes beyond this time, so that an occasional excess delays nothing.
 const ALLOWANCE: Duration = Duration::from_millis(125);
-/// The most time that a key can owe, which bounds how long one rest delays its requests.
-const LONGEST_REST: Duration = Duration::from_secs(10);
+/// The most time that a key can owe, which bounds how long one rest delays its requests. Those may renew a lease.
+const LONGEST_REST: Duration = Duration::from_secs(3);
 /// How long an excess is remembered, so that a key cannot shed it by a short pause.
 const MEMORY: Duration = Duration::from_secs(60);
 /// For how many keys an excess is remembered, which bounds the memory.

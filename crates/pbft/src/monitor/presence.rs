@@ -1,6 +1,6 @@
 //! V16: recognises a member that will not begin its view, so that the others need not wait for it in each round.
 
-use quorate_types::{Monotonic, ReplicaId};
+use quorate_types::{Monotonic, ReplicaId, Seq, Statement};
 use std::time::Duration;
 
 /// The shortest time without a sign of life after which a member counts as absent. A running member sends a
@@ -13,8 +13,10 @@ const SYNC_TIME: Duration = Duration::from_millis(10);
 struct Signs {
     /// The member's last message.
     heard: Monotonic,
-    /// When this replica executed the first block since the member's last statement. Without blocks, a member has
-    /// nothing to sign.
+    /// The highest slot in which it has voted.
+    voted: Seq,
+    /// When this replica executed the first block above that slot, if the member has signed nothing since. Without
+    /// blocks, a member has nothing to sign.
     missed: Option<Monotonic>,
 }
 
@@ -28,17 +30,25 @@ pub(crate) struct Presence {
 
 impl Presence {
     pub(crate) fn new(members: u16, now: Monotonic) -> Self {
-        Self { members: vec![Signs { heard: now, missed: None }; usize::from(members)], awaited: now }
+        Self {
+            members: vec![Signs { heard: now, voted: Seq::ZERO, missed: None }; usize::from(members)],
+            awaited: now,
+        }
     }
 
-    /// Notes a message from `peer`, and whether it `is_signed` by that peer.
-    pub(crate) fn note_message(&mut self, peer: ReplicaId, is_signed: bool, now: Monotonic) {
+    /// Notes a message from `peer`, with the statement in it that `peer` has `signed`, if any.
+    pub(crate) fn note_message(&mut self, peer: ReplicaId, signed: Option<&Statement>, now: Monotonic) {
         let signs = &mut self.members[peer.index()];
-        *signs = Signs { heard: now, missed: signs.missed.filter(|_| !is_signed) };
+        signs.heard = now;
+        if let Some(statement) = signed {
+            (signs.voted, signs.missed) = (signs.voted.max(statement.seq().unwrap_or_default()), None);
+        }
     }
 
-    pub(crate) fn note_block(&mut self, now: Monotonic) {
-        self.members.iter_mut().for_each(|signs| _ = signs.missed.get_or_insert(now));
+    pub(crate) fn note_block(&mut self, seq: Seq, now: Monotonic) {
+        for signs in self.members.iter_mut().filter(|signs| signs.voted < seq) {
+            signs.missed.get_or_insert(now);
+        }
     }
 
     pub(crate) fn await_new_view(&mut self, now: Monotonic) {

@@ -34,6 +34,7 @@ pub(crate) struct Term {
     block_until: Monotonic,
     /// Whether a checkpoint has become stable in the last sixth of the term.
     has_checkpoint: bool,
+    was_overdue: bool,
 }
 
 fn length(config: &Config) -> Duration {
@@ -46,7 +47,12 @@ fn length_for_backups(config: &Config) -> Duration {
 
 impl Term {
     pub(crate) fn begin(&mut self) {
-        (self.served, self.has_checkpoint) = (Duration::ZERO, false);
+        (self.served, self.has_checkpoint, self.was_overdue) = (Duration::ZERO, false, false);
+    }
+
+    /// Returns whether the term is overdue for the first time. Each pause of the clients ends that for a while.
+    pub(crate) fn note_overdue(&mut self) -> bool {
+        !std::mem::replace(&mut self.was_overdue, true)
     }
 
     /// Counts the time since the last call.

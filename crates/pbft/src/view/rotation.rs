@@ -14,10 +14,10 @@ impl<S: Signer> Replica<S> {
         self.n() > 1 && !self.role.is_pair() && self.view.is_active() && self.can_vote()
     }
 
-    /// V13: whether a member has left this view, and waits in the next.
+    /// V13: whether a backup has left this view, and waits in the next.
     pub(super) fn member_waits(&self) -> bool {
         let next = self.view.number().next();
-        self.view.view_changes().values().any(|held| held.view() == next)
+        self.view.view_changes().iter().any(|(member, held)| held.view() == next && *member != self.primary())
     }
 
     /// V15: counts the term, and tells the peers when it is overdue. Runs after every input.
@@ -37,7 +37,7 @@ impl<S: Signer> Replica<S> {
             None => self.timers.cancel(Timer::Term),
         }
         if self.term_is_overdue() != was_overdue {
-            if !was_overdue {
+            if !was_overdue && self.monitor.term.note_overdue() {
                 hit("a term is overdue");
                 out.report(Report::TermOverdue { view: self.view.number() });
             }

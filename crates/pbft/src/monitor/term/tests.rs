@@ -178,7 +178,12 @@ fn v16_members_that_are_down_or_only_learn_are_skipped_without_a_timeout() {
 fn v16_a_member_that_had_nothing_to_sign_is_awaited() {
     let mut cluster = Cluster::new(4);
     write_for(&mut cluster, 2, 1);
+    // A node drops the ATTESTs that it no longer needs, so member 1 signs nothing after the block.
     cluster.request(2, transaction(2, 0));
+    cluster.deliver_if(|from, _, message| match message {
+        Message::Vote(signed) if from == id(1) => matches!(signed.statement, Statement::Prepare { .. }),
+        _ => true,
+    });
     cluster.run_until(10 * SECOND, |_| false);
     cluster.crash(0);
     cluster.start(0);
