@@ -32,7 +32,8 @@ pub(crate) fn publish(shared: &Shared, report: &Report) {
         Report::ViewChangeStarted { view, reason } => {
             let reason = reason_name(*reason);
             shared.metrics.view_change(reason);
-            tracing::info!(event = "view_change_started", %view, reason, "change to view {view}: {reason}");
+            let former = shared.member_name(shared.trust.members().primary(view.previous()));
+            tracing::info!(event = "view_change_started", %view, reason, former, "change to view {view}: {reason}");
         }
         Report::ViewActive { view, primary } => {
             let name = shared.member_name(*primary);

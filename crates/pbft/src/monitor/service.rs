@@ -28,6 +28,8 @@ const PATIENCE: u32 = 20;
 /// A divisor: good service drains the debt this many times more slowly than bad service adds to it. So short
 /// spells of good service do not save a bad primary.
 const DRAIN: u32 = 10;
+/// For how many repeated slots a rotation gets a grace period of U. A correct member needs far less.
+const SLOTS_PER_UNIT: u32 = 32;
 
 /// What is wrong with a view's service (V14).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -53,7 +55,7 @@ pub(super) struct Service {
     old_until: Option<Monotonic>,
     deadline: Option<Monotonic>,
     suspects: bool,
-    /// The end of the grace period, in which the timers of V10 and V12 stop because a view has ended in debt.
+    /// The end of the grace period, in which the timers of V10 and V12 stop after a view change.
     grace_until: Option<Monotonic>,
 }
 
@@ -116,6 +118,15 @@ impl Monitor {
             self.service.grace_until = Some(now.plus(patience(&facts.config.parameters)));
         }
         self.service.begin_view();
+    }
+
+    /// V15: begins a grace period in which the members can vote again on the slots above the checkpoint. On slow
+    /// machines, that work would otherwise end the next primary's view, and then each further one.
+    pub(crate) fn allow_for_rotation(&mut self, facts: &Facts<'_>, now: Monotonic) {
+        let slots = facts.highest_proposed().above(facts.progress.stable_checkpoint());
+        let grace = units(facts, u32::try_from(slots).unwrap_or(u32::MAX)) / SLOTS_PER_UNIT;
+        let end = now.plus(grace.min(patience(&facts.config.parameters)));
+        self.service.grace_until = self.service.grace_until.max(Some(end));
     }
 
     /// How long a request must have been timed before this replica rebroadcasts it. A large request gets

@@ -127,6 +127,9 @@ impl<S: Signer> Replica<S> {
         self.view.leave_for(to);
         let facts = &facts!(self);
         self.monitor.end_service(facts, now.monotonic);
+        if reason.is_planned() {
+            self.monitor.allow_for_rotation(facts, now.monotonic);
+        }
         self.safety.leave_for(to);
         self.timers.cancel(Timer::NewView);
         let view_change = Arc::new(self.build_view_change(out));

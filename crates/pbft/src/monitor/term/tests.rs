@@ -88,6 +88,20 @@ fn v15_a_primary_leaves_at_a_checkpoint_after_100_s_or_else_after_120_s() {
 }
 
 #[test]
+fn v15_a_rotation_between_checkpoints_has_time_to_repeat_its_slots() {
+    let mut cluster = cluster_of(4, 128, None);
+    assert_eq!(write_for(&mut cluster, 2, 120), [(120, 1)]);
+    cluster.request(2, transaction(2, 0));
+    let suspects = |cluster: &mut Cluster| {
+        cluster.deliver_if(|_, _, message| !matches!(message, Message::Vote(_)));
+        cluster.advance(SECOND / 10);
+        cluster.status(2).suspicion.is_some()
+    };
+    let steps = (0..100).take_while(|_| !suspects(&mut cluster)).count();
+    assert!((40..55).contains(&steps), "{steps}");
+}
+
+#[test]
 fn v15_an_idle_ledger_keeps_its_view() {
     let mut cluster = Cluster::new(4);
     write_for(&mut cluster, 1, 1);
