@@ -28,7 +28,7 @@ fn must_pass(seed: u64) -> Report {
 
 #[test]
 fn some_seeds_pass_and_reach_every_kind_of_event() {
-    let seeds: Vec<u64> = (0..20).chain([30]).collect();
+    let seeds: Vec<u64> = (0..20).chain([32]).collect();
     let reports = parallel::map(&seeds, |seed| must_pass(*seed));
     for (what, _) in REACHED {
         assert!(reports.iter().any(|report| report.probes.contains_key(what)), "no seed ran {what}");

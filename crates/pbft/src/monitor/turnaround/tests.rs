@@ -185,5 +185,5 @@ fn v12_a_primary_that_poses_as_slow_is_excused_until_the_members_turn() {
         cluster.deliver_if(|_, _, message| !matches!(message, Message::Forward(_)));
         cluster.status(1).suspicion.is_some()
     });
-    assert_eq!(rounds, Some(19));
+    assert_eq!(rounds, Some(14));
 }

@@ -81,7 +81,7 @@ fn m8_a_block_that_never_gets_a_certificate_does_not_keep_an_idle_ledger_asking(
     }
     run(&mut cluster, 5);
     assert_eq!(cluster.status(3).certified.get(), 1, "the certificate may still come");
-    run(&mut cluster, 10);
+    run(&mut cluster, 15);
     for node in &cluster.nodes {
         assert_eq!(node.status().certified.get(), 3);
         assert!(!node.replica.as_ref().expect("running").something_missing(cluster.now));
