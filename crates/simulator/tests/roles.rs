@@ -21,8 +21,8 @@ fn pass_and_reach(run: fn(u64) -> Result<Report, Box<Failure>>, seeds: &[u64], r
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_pass_and_reach_every_kind_of_event() {
-    // Few seeds hide the holder of a lease. The last one here does.
-    pass_and_reach(run_roles_seed, &Vec::from_iter(0..=40), &roles::REACHED);
+    // Few seeds hide the holder of a lease, or remove a client that has roles.
+    pass_and_reach(run_roles_seed, &Vec::from_iter((0..=40).chain([44])), &roles::REACHED);
 }
 
 #[test]
@@ -34,5 +34,5 @@ fn some_seeds_with_contracts_pass_and_reach_every_kind_of_event() {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_with_trades_pass_and_reach_every_kind_of_event() {
-    pass_and_reach(trades::run_trades_seed, &Vec::from_iter(0..30), &trades::REACHED);
+    pass_and_reach(trades::run_trades_seed, &Vec::from_iter((0..30).chain([32])), &trades::REACHED);
 }

@@ -204,11 +204,12 @@ fn v6_one_faulty_primary_keeps_the_timeout() {
     assert_eq!([1, 2].map(short_views::timeout_after), [first, 2 * first]);
 }
 
-/// V11: seeds without faults have no view change.
+/// V11: seeds without faults have no view change, unless their terms are short.
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn v11_calm_seeds_change_no_view() {
-    let calm: Vec<u64> = (0..).filter(|seed| Draw::of(*seed).calm).take(size(4, 12)).collect();
+    let is_calm = |seed: &u64| matches!(Draw::of(*seed), Draw { calm: true, term: None, .. });
+    let calm: Vec<u64> = (0..).filter(is_calm).take(size(4, 12)).collect();
     for seed in calm {
         let report = run_seed(seed).unwrap_or_else(|failure| panic!("seed {seed}: {:?}", failure.violation));
         assert_eq!(report.view_changes, 0, "seed {seed}");
