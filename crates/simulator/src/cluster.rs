@@ -159,7 +159,8 @@ pub struct Cluster {
     samples: Random,
     /// Virtual time in microseconds.
     now: u64,
-    schedule: BTreeMap<(u64, u64), ScheduledEvent>,
+    /// By when they happen, when they first fell due, and their order. The two times differ after a pause.
+    schedule: BTreeMap<(u64, u64, u64), ScheduledEvent>,
     /// The number of messages in flight on each directed link.
     under_way: BTreeMap<(ReplicaId, ReplicaId), u64>,
     /// Sent messages that the network may deliver again.
@@ -285,7 +286,7 @@ impl Cluster {
 
     fn schedule_at(&mut self, at: u64, happening: ScheduledEvent) {
         self.order += 1;
-        self.schedule.insert((at, self.order), happening);
+        self.schedule.insert((at, at, self.order), happening);
     }
 
     pub fn is_up(&self, member: ReplicaId) -> bool {
@@ -518,11 +519,11 @@ impl Cluster {
             self.now = self.now.max(until);
             return false;
         };
-        let ((at, _), happening) = entry.remove_entry();
+        let ((at, due, order), happening) = entry.remove_entry();
         self.now = self.now.max(at);
         let resumes = self.nodes[happening.member().index()].paused_until;
         if resumes > self.now {
-            self.schedule_at(resumes, happening);
+            self.schedule.insert((resumes, due, order), happening);
             return true;
         }
         match happening {

@@ -34,5 +34,6 @@ fn some_seeds_with_contracts_pass_and_reach_every_kind_of_event() {
 #[test]
 #[ignore = "slow: `.ci/run slow` runs it"]
 fn some_seeds_with_trades_pass_and_reach_every_kind_of_event() {
-    pass_and_reach(trades::run_trades_seed, &Vec::from_iter((0..30).chain([32])), &trades::REACHED);
+    // In seed 349, a block's result is due just as a member's pause ends.
+    pass_and_reach(trades::run_trades_seed, &Vec::from_iter((0..30).chain([32, 349])), &trades::REACHED);
 }
