@@ -102,7 +102,7 @@ pub(super) struct Judge<'p> {
     turns: Turns<'p>,
     /// The last view that has run for a unit. A NEW-VIEW that comes as the timers expire begins a shorter one.
     settled: View,
-    /// The ledger's height at each step of the last half unit in which such a view ran.
+    /// The ledger's height at each step of the last unit in which such a view ran.
     heights: VecDeque<Seq>,
     /// The correct members that have not reached the first of those.
     behind: Vec<ReplicaId>,
@@ -258,7 +258,7 @@ impl<'p> Judge<'p> {
     fn look_at_heights(&mut self, cluster: &Cluster) {
         let height = |member: &ReplicaId| cluster.status(*member).map(|status| status.executed);
         self.heights.extend(self.correct.iter().filter_map(height).max());
-        if self.heights.len() as u64 > self.unit / 2 / STEP_MS {
+        if self.heights.len() as u64 > self.unit / STEP_MS {
             self.heights.pop_front();
         }
         let earlier = self.heights.front().copied();

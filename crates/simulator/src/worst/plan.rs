@@ -184,6 +184,11 @@ impl Plan {
         (20 * self.unit_ms()).max(self.view_timeout_max_ms * 5 / 2)
     }
 
+    /// The term of a correct primary.
+    pub(super) fn term_ms(&self) -> u64 {
+        self.term_ms.unwrap_or(6 * self.patience_ms())
+    }
+
     /// After how long the phases repeat. A single one never changes.
     pub(super) fn cycle_ms(&self) -> u64 {
         if self.phases.len() == 1 { 0 } else { self.phases.iter().map(|phase| phase.ms).sum() }
@@ -204,8 +209,8 @@ impl Plan {
 
     /// About how many bytes of filler all members may store during the rounds.
     pub(super) fn filler_in_rounds(&self) -> u64 {
-        let (members, term_ms) = (u64::from(self.members), self.term_ms.unwrap_or(6 * self.patience_ms()));
-        self.filler_rate() * self.rounds * members * term_ms / 1_000 * members
+        let members = u64::from(self.members);
+        self.filler_rate() * self.rounds * members * self.term_ms() / 1_000 * members
     }
 
     pub(super) fn correct(&self) -> Vec<u16> {

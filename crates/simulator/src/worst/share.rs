@@ -36,7 +36,7 @@ pub(super) struct Turns<'p> {
 
 impl<'p> Turns<'p> {
     pub(super) fn new(plan: &'p Plan) -> Self {
-        let term = plan.term_ms.unwrap_or(6 * plan.patience_ms());
+        let term = plan.term_ms();
         let longest = term + 3 * plan.unit_ms() + plan.view_timeout_max_ms;
         Self { plan, all: BTreeMap::new(), shortest: term * 5 / 6, longest }
     }
