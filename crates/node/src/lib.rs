@@ -50,6 +50,7 @@ pub use node::{RunningNode, run, run_with};
 pub use pipeline::disk_space::free_bytes;
 pub use pipeline::dispatch::{Outgoing, stream_of};
 pub use pipeline::rules::outdated_release;
+pub use quorate_pbft::longest_term;
 pub use quorate_storage::directory::{StoreAt, is_sealed, store_at};
 pub use signals::stop_signal;
 pub use startup::epochs::{SLOW_LOOKUP, gateways};

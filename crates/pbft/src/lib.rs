@@ -121,6 +121,7 @@ pub use flow::copies::Copies;
 pub use flow::signal::{Class, Signal};
 pub use input::{ExecutedSlot, Input, Recovered};
 pub use monitor::service::BadService;
+pub use monitor::term::longest_term;
 pub use outbox::{Effect, Log, Outbox, Released, Report, ViewChangeReason, release};
 pub use recovery::transfer::Installed;
 pub use replica::Replica;

@@ -160,14 +160,14 @@ impl Flow {
         let is_busy = pause.is_some() || self.pool.count_under_way() > 0;
         let first_rested = Cell::new(None::<Monotonic>);
         let rests = |key: &PublicKey| {
-            let until = senders.rests_until(key, now);
+            let until = senders.costs.rests_until(key, now);
             first_rested.set(first_rested.get().into_iter().chain(until).min());
             until.is_some()
         };
         // A peer's rebroadcast requests are neither delayed nor scaled by their key's costs. This replica
         // must forward them in order to time the primary (C7).
         let scale = |source: &Source, weight: Weight| match source {
-            Source::Client(key) => senders.scale(key, weight),
+            Source::Client(key) => senders.costs.scale(key, weight),
             Source::Rebroadcast(..) => weight,
         };
         let share = |source: &Source| match source {

@@ -3,7 +3,7 @@
 
 use super::service::{patience, unit};
 use crate::config::Config;
-use quorate_types::{Monotonic, Seq};
+use quorate_types::{Monotonic, Parameters, Seq};
 use std::time::Duration;
 
 /// A term, in multiples of B. Long terms keep the time that a stalling primary wastes in each round small.
@@ -43,6 +43,11 @@ fn length(config: &Config) -> Duration {
 
 fn length_for_backups(config: &Config) -> Duration {
     length(config) + unit(&config.parameters) * BACKUPS_WAIT
+}
+
+/// The busy time after which correct backups leave any view.
+pub fn longest_term(parameters: &Parameters) -> Duration {
+    patience(parameters) * TERM + unit(parameters) * BACKUPS_WAIT
 }
 
 impl Term {

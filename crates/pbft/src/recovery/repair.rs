@@ -28,6 +28,10 @@ const ATTESTS_PER_STATUS: usize = 16;
 const REPAIR_INTERVAL: Duration = Duration::from_millis(20);
 
 impl<S: Signer> Replica<S> {
+    pub(crate) fn status_message(&self) -> Message {
+        Message::Notice(Notice::Status(self.own_status()))
+    }
+
     /// R1: builds this replica's STATUS, which reports its progress and the messages that it holds
     /// for the next slots.
     pub(crate) fn own_status(&self) -> Status {
@@ -94,7 +98,7 @@ impl<S: Signer> Replica<S> {
     pub(crate) fn on_status_timer(&mut self, now: Now, out: &mut Outbox) {
         self.attestations.close_gaps(now.monotonic, self.view.timeout());
         self.send_stored(out);
-        out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+        out.broadcast(self.status_message());
         let tuning = &self.config.tuning;
         let next = if self.something_missing(now) { tuning.status_busy } else { tuning.status_idle };
         self.timers.set(Timer::Status, now.monotonic.plus(next));
@@ -158,7 +162,7 @@ impl<S: Signer> Replica<S> {
         }
         self.send_stored(out);
         let lost = self.flow.reconnected(&facts!(self), peer);
-        out.send(peer, Message::Notice(Notice::Status(self.own_status())));
+        out.send(peer, self.status_message());
         if peer == self.primary() && self.view.is_active() {
             let crossing = crossing_time(self.flow.pool.ready_weight().bytes + lost, self.view.timeout());
             self.monitor.resent(now.monotonic, crossing);

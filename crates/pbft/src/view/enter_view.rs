@@ -165,7 +165,7 @@ impl<S: Signer> Replica<S> {
         // The STATUS says which are missing.
         // Until 0.6: name the last one, since release 0.4 answers a FETCH for the first one with all.
         if !known && let Some((sender, digest)) = last {
-            out.send(primary, Message::Notice(Notice::Status(self.own_status())));
+            out.send(primary, self.status_message());
             out.send(primary, Message::Notice(Notice::Fetch(Fetch::ViewChange { sender, digest })));
         }
         Verdict::Accepted
@@ -206,7 +206,7 @@ impl<S: Signer> Replica<S> {
         self.replay_buffered(now, out);
         // V6: the peers still count this replica's suspicion of the view that it has just entered.
         if has_suspected {
-            out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+            out.broadcast(self.status_message());
         }
     }
 

@@ -6,7 +6,7 @@ use crate::replica::Replica;
 use crate::timers::Timer;
 use quorate_crypto::Signer;
 use quorate_types::probes::hit;
-use quorate_types::{Message, Monotonic, Notice, Suspicion, View};
+use quorate_types::{Monotonic, Suspicion, View};
 
 impl<S: Signer> Replica<S> {
     /// Whether this replica counts the busy time of its view.
@@ -41,7 +41,7 @@ impl<S: Signer> Replica<S> {
                 hit("a term is overdue");
                 out.report(Report::TermOverdue { view: self.view.number() });
             }
-            out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+            out.broadcast(self.status_message());
         }
     }
 
@@ -83,7 +83,7 @@ impl<S: Signer> Replica<S> {
                 hit("an absent primary is skipped");
                 self.timers.cancel(Timer::NewView);
                 self.view.suspect(Suspicion::Silence);
-                out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+                out.broadcast(self.status_message());
             }
             Some(at) => self.timers.set(Timer::Term, at),
             None => {}

@@ -9,7 +9,7 @@ use crate::verdict::{Ignored, Verdict};
 use crate::view::view_state::{RequestTimer, TimedWork};
 use quorate_crypto::Signer;
 use quorate_types::probes::hit;
-use quorate_types::{Message, Notice, Now, Suspicion};
+use quorate_types::{Now, Suspicion};
 
 impl<S: Signer> Replica<S> {
     /// V1: records that this replica wants to leave the current view, for the reason `suspicion`.
@@ -30,7 +30,7 @@ impl<S: Signer> Replica<S> {
         self.view.suspect(suspicion);
         self.view.break_streak();
         out.report(Report::Suspects { view: self.view.number(), suspicion });
-        out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+        out.broadcast(self.status_message());
     }
 
     /// V13: a member that waits in the next view may have counted a suspicion that this replica has withdrawn
@@ -65,7 +65,7 @@ impl<S: Signer> Replica<S> {
             self.view.withdraw_suspicion();
             hit("a suspicion is withdrawn");
             out.report(Report::SuspicionWithdrawn { view: self.view.number() });
-            out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+            out.broadcast(self.status_message());
         }
     }
 
@@ -89,13 +89,15 @@ impl<S: Signer> Replica<S> {
         Verdict::Accepted
     }
 
+    fn oldest_work(&self) -> Option<RequestTimer> {
+        let work = self.monitor.timed_work(&self.facts(), &self.flow)?;
+        Some(RequestTimer { view: self.view.number(), work })
+    }
+
     /// V10: handles an expiry of the request timer. Ignores the expiry if the view or the oldest
     /// pending work has changed since the timer was set.
     pub(crate) fn on_request_timeout(&mut self, out: &mut Outbox) -> Verdict {
-        let bound = self
-            .monitor
-            .timed_work(&self.facts(), &self.flow)
-            .map(|work| RequestTimer { view: self.view.number(), work });
+        let bound = self.oldest_work();
         // Forget which work the timer was tracking, because `update_request_timer` restarts the
         // timer only when the work or the view changes. The timer must run again in case this
         // expiry is ignored, or the resulting suspicion is later withdrawn.
@@ -110,15 +112,10 @@ impl<S: Signer> Replica<S> {
     /// V10: makes the request timer track the oldest pending work in the current view. Restarts the
     /// timer if the work or the view has changed.
     pub(crate) fn update_request_timer(&mut self, now: Now) {
-        let due = |work: &TimedWork| match work {
+        let wanted = self.oldest_work().filter(|timer| match timer.work {
             TimedWork::Slot(_) | TimedWork::Window(_) => true,
-            TimedWork::Obligation(time) => self.facts().is_due(*time, now),
-        };
-        let wanted = self
-            .monitor
-            .timed_work(&self.facts(), &self.flow)
-            .filter(due)
-            .map(|work| RequestTimer { view: self.view.number(), work });
+            TimedWork::Obligation(time) => self.facts().is_due(time, now),
+        });
         let before = self.view.bind_request_timer(wanted);
         if before == wanted {
             return;
@@ -167,7 +164,7 @@ impl<S: Signer> Replica<S> {
                 true => Report::Suspects { view, suspicion: Suspicion::Slow },
                 false => Report::SuspicionWithdrawn { view },
             });
-            out.broadcast(Message::Notice(Notice::Status(self.own_status())));
+            out.broadcast(self.status_message());
         }
     }
 }

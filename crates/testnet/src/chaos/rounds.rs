@@ -15,8 +15,6 @@ use std::time::{Duration, Instant};
 /// The time limit for the replicas to recover after a round. The same limit applies at the end of
 /// the run, when all replicas must reach the same height.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(90);
-/// A replica that is left behind in the next view also waits for the end of the term: so many view timeouts.
-const TERM_TIMEOUTS: u32 = 122;
 /// How often replicas are asked for their status while they recover.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -189,7 +187,8 @@ impl Chaos<'_> {
 
     async fn until(&self, what: &str, done: impl Fn(&[v1::Status]) -> bool) -> Result<Duration> {
         let begin = Instant::now();
-        let limit = RECOVERY_LIMIT + self.client.trust().genesis().parameters.view_timeout() * TERM_TIMEOUTS;
+        // A replica that is left behind in the next view also waits for the end of the term.
+        let limit = RECOVERY_LIMIT + quorate_node::longest_term(&self.client.trust().genesis().parameters);
         loop {
             if self.statuses().await.is_some_and(|all| done(&all)) {
                 return Ok(begin.elapsed());
