@@ -240,8 +240,8 @@ impl Flow {
         self.pool.remove_late_expired(committed, ages.small, past);
         let requests =
             self.pool.select_rebroadcast(committed, [ages.small, ages.large], self.links.forwarder.led);
-        let spared = [facts.config.me, facts.primary()];
-        for peer in ReplicaId::all(facts.n()).filter(|peer| !spared.contains(peer)) {
+        let leads = |peer: ReplicaId| facts.view.is_active() && peer == facts.primary();
+        for peer in ReplicaId::all(facts.n()).filter(|peer| *peer != facts.config.me && !leads(*peer)) {
             if self.links.copies.allows(peer, &requests, now, out) {
                 self.links.forwarder.led = requests.first().map(|first| first.signed().transaction.sender);
                 self.forward(facts, peer, requests.iter().map(|one| one.signed().clone()).collect(), out);

@@ -84,6 +84,10 @@ pub(super) fn patience(parameters: &Parameters) -> Duration {
 }
 
 impl Monitor {
+    pub(crate) fn judges_service(&self) -> bool {
+        self.service.began.is_some()
+    }
+
     pub(crate) fn is_service_bad(&self) -> bool {
         self.service.bad.is_some()
     }
@@ -130,13 +134,11 @@ impl Monitor {
     }
 
     /// How long a request must have been timed before this replica rebroadcasts it. A large request gets
-    /// longer: it may wait behind a large one of each member, and its copies would fill the links. `None` if
-    /// this replica judges no view.
-    pub(crate) fn rebroadcast_ages(&self, facts: &Facts<'_>, now: Monotonic) -> Option<Ages> {
-        self.service.began?;
+    /// longer: it may wait behind a large one of each member, and its copies would fill the links.
+    pub(crate) fn rebroadcast_ages(&self, facts: &Facts<'_>, now: Monotonic) -> Ages {
         let counts = if now < self.service.lost_until { [0, 0] } else { [LATE, LATE + u32::from(facts.n())] };
         let [small, large] = counts.map(|count| units(facts, count));
-        Some(Ages { small, large, late: units(facts, LATE) })
+        Ages { small, large, late: units(facts, LATE) }
     }
 
     /// Judges the `time` of block `seq`, which this replica has just executed.

@@ -77,8 +77,10 @@ impl<S: Signer> Replica<S> {
             now,
             out,
         );
-        if let Some(ages) = self.monitor.rebroadcast_ages(facts, now.monotonic) {
-            self.flow.rebroadcast_late(facts, ages, now, out);
+        // A member that waits alone may hold its requests in proposals of the old view that never commit.
+        let waits_alone = !self.view.is_active() && !self.quorum_has_left();
+        if self.monitor.judges_service() || waits_alone {
+            self.flow.rebroadcast_late(facts, self.monitor.rebroadcast_ages(facts, now.monotonic), now, out);
         }
     }
 }

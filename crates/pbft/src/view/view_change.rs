@@ -213,7 +213,7 @@ impl<S: Signer> Replica<S> {
         self.skip_absent_primary(now.monotonic, out);
     }
 
-    fn quorum_has_left(&self) -> bool {
+    pub(crate) fn quorum_has_left(&self) -> bool {
         usize::from(self.view_changes_for_pending()) >= self.quorums().strong()
     }
 
