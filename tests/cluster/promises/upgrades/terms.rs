@@ -11,12 +11,8 @@ const SHORTEST_TERM: Duration = Duration::from_secs(95);
 const LONGEST_TERM: Duration = Duration::from_secs(130);
 const PAUSE: Duration = Duration::from_millis(100);
 
-fn log_of(mixed: &Mixed<'_>, node: usize) -> String {
-    std::fs::read_to_string(mixed.net.dir().join(format!("node{node}/node.log"))).unwrap()
-}
-
 fn log(mixed: &Mixed<'_>) -> String {
-    log_of(mixed, 0)
+    std::fs::read_to_string(mixed.net.dir().join("node0/node.log")).unwrap()
 }
 
 /// Waits under `load` until node0 logs `line`, which must take a term.
@@ -64,12 +60,9 @@ fn among_three_old_members_the_new_one_abdicates_and_the_view_then_stays() {
     after_a_term(&mixed, &load, "term_overdue");
     // These writes take longer than the longest view timeout.
     load.progress(100);
-    let view = mixed.views();
-    // On a busy machine an old member may suspect the view too, and two suspicions do end it.
-    let has_help = (1..4).any(|old| log_of(&mixed, old).contains("event=\"suspects\""));
-    assert!(view == Some(1) || has_help, "{view:?}: {}", log(&mixed));
-    assert!(has_help || !log(&mixed).contains("event=\"suspects\""), "{}", log(&mixed));
+    assert_eq!(mixed.views(), Some(1));
     mixed.net.succeed(&["health"]);
+    assert!(!log(&mixed).contains("event=\"suspects\""), "{}", log(&mixed));
     load.stop();
     mixed.verify_ledger();
 }
