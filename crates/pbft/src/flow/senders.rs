@@ -48,10 +48,10 @@ impl Senders {
         extra: Weight,
         [committed, now, until]: [Monotonic; 3],
     ) {
-        let weighed =
-            block.iter().map(|(signed, cost)| (signed.transaction.sender, Weight::of(signed), *cost));
+        let weigh = |(signed, cost): &Executed<'_>| (signed.transaction.sender, Weight::of(signed), *cost);
+        let weighed = Vec::from_iter(block.iter().map(weigh));
         let (mut costly, mut total) = (BTreeMap::<PublicKey, (u64, u64)>::new(), 0);
-        for (name, weight, cost) in weighed.clone() {
+        for &(name, weight, cost) in &weighed {
             total += weight.work.max(cost.map_or(0, u64::from));
             if cost.is_some_and(|cost| excess(weight, cost) > 0 || self.costs.knows(&name)) {
                 costly.insert(name, (0, 0));

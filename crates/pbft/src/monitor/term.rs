@@ -37,17 +37,23 @@ pub(crate) struct Term {
     was_overdue: bool,
 }
 
+/// How long a term lasts for the primary, and for a backup. `chosen` replaces the default.
+fn lengths(parameters: &Parameters, chosen: Option<Duration>) -> (Duration, Duration) {
+    let term = chosen.unwrap_or(patience(parameters) * TERM);
+    (term, term + unit(parameters) * BACKUPS_WAIT)
+}
+
 fn length(config: &Config) -> Duration {
-    config.tuning.term.unwrap_or(patience(&config.parameters) * TERM)
+    lengths(&config.parameters, config.tuning.term).0
 }
 
 fn length_for_backups(config: &Config) -> Duration {
-    length(config) + unit(&config.parameters) * BACKUPS_WAIT
+    lengths(&config.parameters, config.tuning.term).1
 }
 
 /// The busy time after which correct backups leave any view.
 pub fn longest_term(parameters: &Parameters) -> Duration {
-    patience(parameters) * TERM + unit(parameters) * BACKUPS_WAIT
+    lengths(parameters, None).1
 }
 
 impl Term {
