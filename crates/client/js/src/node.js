@@ -2,6 +2,13 @@
 import { writeSync } from "node:fs";
 import { InputError } from "./errors.js";
 import { connect as connectWith } from "./index.js";
+import {
+  defaultEndpoints,
+  defaultFollowMembers,
+  defaultGenesis,
+  defaultKey,
+  defaultTransport,
+} from "./node/environment.js";
 import { grpc } from "./node/http2.js";
 import { fileSessions } from "./node/sessions.js";
 import { describeLoss } from "./writer/account.js";
@@ -19,22 +26,43 @@ process.on("exit", () => {
   writeSync(2, `quorate-client: ${loss}\n`);
 });
 
+/** @import { ConnectOptions } from "./ledger/connect.js" */
 /** @typedef {import("./node/http2.js").Tls} Tls */
 /**
  * @typedef {object} NodeOptions
+ * @property {ConnectOptions["genesis"]} [genesis] The contents of `genesis.toml`, or the ledger id. By default from
+ *   `QUORATE_GENESIS`.
+ * @property {ConnectOptions["key"] | null} [key] By default from `QUORATE_KEY`. With null, the client has no key.
+ * @property {ConnectOptions["endpoints"] | null} [endpoints] The gateways; by default from `QUORATE_ENDPOINTS`.
+ *   Without that, or with null, those in the genesis.
  * @property {Tls | (() => Tls)} [tls] A function is called for each new connection, and can renew the certificates.
+ *   By default from `QUORATE_TLS_TRUST` and `QUORATE_TLS_IDENTITY`, unless there is a `transport`.
  * @property {string | import("./ledger/session.js").Sessions} [sessions] A directory in which later processes find the
  *   session, and the transactions without an outcome.
  */
 
 /**
  * Makes a client. With the text of the genesis, no gateway needs to be up: connections open later. An idle
- * client does not keep the process alive.
- * @param {Omit<import("./ledger/connect.js").ConnectOptions, "sessions"> & NodeOptions} options
+ * client does not keep the process alive. An option that is left out takes the command line's environment variable.
+ * @param {Omit<ConnectOptions, keyof NodeOptions> & NodeOptions} [options]
  */
 export async function connect(options) {
-  const { tls, sessions, transport, ...rest } = options ?? {};
+  const { tls, sessions, transport, ...given } = options ?? {};
   if (tls && transport) throw new InputError("`tls` configures the default transport, so leave out `transport`");
-  const store = typeof sessions === "string" ? fileSessions(sessions) : sessions;
-  return connectWith({ ...rest, sessions: store, transport: transport ?? grpc({ tls }) });
+  const {
+    endpoints = defaultEndpoints(Boolean(transport)),
+    followMembers = defaultFollowMembers(),
+    genesis = await defaultGenesis(Boolean(endpoints)),
+    key = await defaultKey(),
+    ...rest
+  } = given;
+  return connectWith({
+    ...rest,
+    genesis,
+    endpoints: endpoints ?? undefined,
+    followMembers,
+    key: key ?? undefined,
+    sessions: typeof sessions === "string" ? fileSessions(sessions) : sessions,
+    transport: transport ?? (tls === undefined ? defaultTransport() : grpc({ tls })),
+  });
 }

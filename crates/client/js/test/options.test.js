@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { AgentKey, connect, encodeOperations, generateKey, grpc, grpcWeb, op, readKey } from "../src/node.js";
+import "./support/environment.js";
 import { vectors } from "./support/samples.js";
 
 const key = await generateKey();

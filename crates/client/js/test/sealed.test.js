@@ -1,7 +1,7 @@
 // Sealed values: the vectors, key files, and what tests/behaviour cannot see through a driver.
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
-import { readFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { after, test } from "node:test";
 import { inspect } from "node:util";
 import { readerStatement } from "../src/format/readers.js";
@@ -17,6 +17,7 @@ import {
   unsealUnchecked,
 } from "../src/node/sealed.js";
 import { REPOSITORY, savedForms, vectors } from "./support/samples.js";
+import { setVariables } from "./support/environment.js";
 import { Testnet } from "./support/testnet.js";
 
 const { fromHex, fromUtf8, hex, op, verifyDisclosure } = sdk;
@@ -88,12 +89,16 @@ test("a key of the wrong kind gets an error that says so, and does not quote it"
   });
 });
 
-test("an encrypted reader key needs its passphrase", async () => {
+test("an encrypted reader key needs its passphrase", async (t) => {
   const path = new URL("tests/ledgers/reader-key/encrypted.pem", REPOSITORY);
   const key = await readReaderKey(path, { passphrase: "a long passphrase" });
   assert.equal(key.public.toPem(), await readFile(new URL(`${path}.pub`), "utf8"));
   await assert.rejects(readReaderKey(path), { code: "Q0301", message: /pass \{ passphrase/ });
   await assert.rejects(readReaderKey(path, { passphrase: "another" }), { code: "Q0301", message: /is wrong/ });
+  await writeFile(net.path("words"), "a long passphrase\n");
+  setVariables({ PASSPHRASE_FILE: net.path("words") });
+  t.after(() => setVariables({}));
+  assert.equal((await readReaderKey(path)).toPem(), key.toPem());
 });
 
 test("a published reader is cached for 60 s, or until the client publishes", async (t) => {

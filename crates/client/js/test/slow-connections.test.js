@@ -14,6 +14,7 @@ import { Worker } from "node:worker_threads";
 import { utf8 } from "../src/format/bytes.js";
 import { PATIENCE_MS } from "../src/ledger/gateway.js";
 import { connect, generateKey, grpcWeb, parseGenesis } from "../src/node.js";
+import "./support/environment.js";
 import { TRAILERS, frame } from "../src/wire/grpc.js";
 import { encodeMessage } from "../src/wire/protobuf.js";
 

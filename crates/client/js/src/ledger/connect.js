@@ -87,7 +87,7 @@ export async function prepare(options) {
  * Reads the form of `QUORATE_ENDPOINTS`.
  * @param {string} text
  */
-function splitAtCommas(text) {
+export function splitAtCommas(text) {
   return typeof text === "string"
     ? text
         .trim()

@@ -11,13 +11,14 @@ import { findKeyDocument, keyFileText, keyFromDocument } from "../format/keys.js
 import { MAX_TEXT_BYTES } from "../format/text-file.js";
 import { mayBeSecret } from "../secrets.js";
 import { parseReference } from "./agent.js";
+import { passphraseOr, wrongPassphrase } from "./variables.js";
 
 /**
  * @param {Uint8Array} document
- * @param {string | undefined} passphrase
+ * @param {string | undefined} given
  */
-function decrypt(document, passphrase) {
-  if (typeof passphrase !== "string") throw new KeyFileError("the key is encrypted: pass { passphrase }");
+function decrypt(document, given) {
+  const passphrase = passphraseOr(given);
   let cause;
   // OpenSSL takes a byte-order mark in a passphrase file for a part of the passphrase.
   for (const attempt of [passphrase, `\ufeff${passphrase}`]) {
@@ -28,7 +29,7 @@ function decrypt(document, passphrase) {
       cause ??= error;
     }
   }
-  throw new KeyFileError("the key cannot be decrypted: the passphrase is wrong, or the file is damaged", { cause });
+  throw wrongPassphrase(given, cause);
 }
 
 /** Whether a key was passed in place of its path, which the system's error would quote. @param {string | URL} path */
@@ -51,8 +52,8 @@ export async function readKeyFile(path, parse) {
 }
 
 /**
- * Reads a PKCS#8 PEM file, as `quorate key new` and OpenSSL write it. An encrypted one needs its `passphrase`.
- * A file from `quorate key new --agent` gives an `AgentKey`.
+ * Reads a PKCS#8 PEM file, as `quorate key new` and OpenSSL write it. An encrypted one needs its `passphrase`, or
+ * `QUORATE_PASSPHRASE_FILE`. A file from `quorate key new --agent` gives an `AgentKey`.
  * @param {string | URL} path
  * @param {{passphrase?: string}} [options]
  */

@@ -7,6 +7,7 @@ import { checkOptions } from "../format/options.js";
 import { Reader, secretFromPem } from "../format/readers.js";
 import { ReaderKey } from "../sealed/keys.js";
 import { isContents, readKeyFile } from "./keys.js";
+import { passphraseOr, wrongPassphrase } from "./variables.js";
 
 export * from "../sealed.js";
 
@@ -28,21 +29,22 @@ const ENCRYPTED = new RegExp(
     "301d060960864801650304012a0410(.{32})0440(.{128})$",
 );
 
-/** @param {Uint8Array} document @param {string | undefined} passphrase */
-function decrypt(document, passphrase) {
-  if (typeof passphrase !== "string") throw new KeyFileError("the key is encrypted: pass { passphrase }");
+/** @param {Uint8Array} document @param {string | undefined} given */
+function decrypt(document, given) {
+  const passphrase = passphraseOr(given);
   const [salt, iv, text] = ENCRYPTED.exec(hex(document))?.slice(1).map(fromHex) ?? [];
   if (!text) throw new KeyFileError("it is a signing key, or not encrypted as by `quorate reader new`");
   const cipher = createDecipheriv("aes-256-cbc", scryptSync(passphrase, salt, 32, { N: 1 << 14, r: 8, p: 1 }), iv);
   try {
     return Buffer.concat([cipher.update(text), cipher.final()]);
   } catch (cause) {
-    throw new KeyFileError("the key cannot be decrypted: the passphrase is wrong, or the file is damaged", { cause });
+    throw wrongPassphrase(given, cause);
   }
 }
 
 /**
- * Reads the secret file that `quorate reader new` writes. An encrypted one needs its `passphrase`.
+ * Reads the secret file that `quorate reader new` writes. An encrypted one needs its `passphrase`, or
+ * `QUORATE_PASSPHRASE_FILE`.
  * @param {string | URL} path @param {{passphrase?: string}} [options]
  */
 export async function readReaderKey(path, options = {}) {

@@ -18,6 +18,7 @@ import {
   verifyDisclosure,
   verifyProof,
 } from "../../src/node.js";
+import "./environment.js";
 
 const both = (whole, gist = () => null) => ({ whole, gist: gist(whole) });
 const each = (whole, gist) => both(whole, () => whole.map(gist));

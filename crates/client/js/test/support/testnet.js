@@ -10,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { connect, loadKey, parseGenesis } from "../../src/node.js";
+import "./environment.js";
 
 export const PROGRAM = resolve(
   process.env.QUORATE ?? fileURLToPath(new URL("../../../../../target/debug/quorate", import.meta.url)),

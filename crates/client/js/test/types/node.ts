@@ -3,5 +3,7 @@ import { connect, readKey } from "quorate-client";
 
 const key = await readKey("client.pem");
 await connect({ genesis: process.argv[2], key, sessions: "sessions", tls: () => ({ ca: Buffer.alloc(0) }) });
-// @ts-expect-error The genesis is required.
-await connect({ key });
+await connect();
+await connect({ key: null, endpoints: null });
+// @ts-expect-error A key is not a path.
+await connect({ key: "client.pem" });
