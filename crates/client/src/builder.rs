@@ -35,7 +35,7 @@ const MEMBERS_WAIT: Duration = Duration::from_millis(500);
 
 /// The configuration of a client. Create it with [`Client::builder`], and finish with
 /// [`Builder::connect`].
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Builder {
     endpoints: Vec<String>,
     tls: Tls,
@@ -53,6 +53,7 @@ pub struct Builder {
 }
 
 /// The function that the client calls if it cannot use a session file.
+#[derive(Clone)]
 struct SessionWarning(Warn);
 
 impl fmt::Debug for SessionWarning {

@@ -3,7 +3,7 @@
 
 use crate::error::{ClientError, TRANSACTION};
 use quorate_types::roles::{Grant, LedgerChange};
-use quorate_types::{Operation, Operations, RuleSet, StateKey, contracts, limits, rules};
+use quorate_types::{AccessChange, Operation, Operations, RuleSet, StateKey, contracts, limits, rules};
 use std::ops::RangeInclusive;
 
 /// How many keys one read may ask for.
@@ -48,7 +48,10 @@ fn lasting(what: &'static str, millis: u64, allowed: &RangeInclusive<u64>) -> Re
 /// Checks operations against the limits of the newest rules version that this client knows. A
 /// ledger on an older version may have stricter limits, and so may still reject operations that
 /// pass here. `most` is the ledger's limit on one transaction, in bytes.
-pub(crate) fn check_operations(operations: &Operations, most: usize) -> Result<(), ClientError> {
+///
+/// # Errors
+/// If an operation, or all of them together, exceed a limit.
+pub fn check_operations(operations: &Operations, most: usize) -> Result<(), ClientError> {
     let rules = rules::newest();
     at_most("the number of operations", operations.0.len(), rules.max_operations)?;
     operations.0.iter().try_for_each(|operation| check_operation(operation, rules))?;
@@ -110,7 +113,10 @@ pub(crate) fn check_role_name(name: &str) -> Result<(), ClientError> {
 }
 
 /// Checks that `change` can be encoded. The ledger refuses what else is wrong with it.
-pub(crate) fn check_change(change: &LedgerChange) -> Result<(), ClientError> {
+///
+/// # Errors
+/// If a name, an address or a bound is too long.
+pub fn check_change(change: &LedgerChange) -> Result<(), ClientError> {
     let longest = match change {
         LedgerChange::AddGrant { role, grant } | LedgerChange::RemoveGrant { role, grant } => {
             let Grant { app, range, .. } = grant;
@@ -123,6 +129,13 @@ pub(crate) fn check_change(change: &LedgerChange) -> Result<(), ClientError> {
         | LedgerChange::TakeRole { role: name, .. }
         | LedgerChange::SetBudget { role: name, .. } => name.len(),
         LedgerChange::Contract(change) => change.name().len(),
+        LedgerChange::Access(
+            AccessChange::AddClient(named) | AccessChange::AddOperator { operator: named, .. },
+        ) => named.name.len(),
+        LedgerChange::Access(AccessChange::SetMemberAddress { member, peer, api }) => {
+            [peer, api].into_iter().flatten().map(String::len).fold(member.len(), usize::max)
+        }
+        LedgerChange::Access(AccessChange::EndLease(name)) => name.len(),
         _ => 0,
     };
     at_most("a name or bound in a change", longest, u16::MAX.into())

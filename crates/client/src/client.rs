@@ -75,6 +75,7 @@ pub struct Client {
     pub(crate) lock_lines: Arc<Lines>,
     /// See [`Client::fenced`].
     pub(crate) guards: Arc<[Operation]>,
+    on_unknown: Option<submissions::OnUnknown>,
     /// How long a call waits for the outcome of a transaction, or for the answers of a quorum.
     timeout: Duration,
     /// The overall time limit for a read that needs no quorum. Only [`Client::with_timeout`] sets
@@ -107,6 +108,7 @@ impl Client {
             known_readers: Arc::default(),
             lock_lines: Arc::default(),
             guards: Arc::default(),
+            on_unknown: None,
             pool,
             timeout,
             read_timeout: None,

@@ -80,7 +80,15 @@ impl Kv<'_> {
     /// # Errors
     /// Fails in the same cases as [`Kv::list`].
     pub async fn listing(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, ClientError> {
-        self.client.list_keys(prefix.as_ref()).await
+        self.client.list_keys(prefix.as_ref(), false).await
+    }
+
+    /// Like [`Kv::listing`], but the gateway sends only the keys.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Kv::list`].
+    pub async fn listing_without_values(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, ClientError> {
+        self.client.list_keys(prefix.as_ref(), true).await
     }
 
     /// Like [`Kv::list`], but f + 1 members must sign each page. So the list is true and complete.
@@ -296,5 +304,13 @@ impl Topic<'_> {
     /// Fails in the same cases as [`Topic::read`]. [`Guarantee::Proven`] needs no quorum.
     pub async fn proven_pages(&self, index: u64, guarantee: Guarantee) -> Result<ProvenEntries, ClientError> {
         self.client.proven_entries(self.wanted(index, true), guarantee).await
+    }
+
+    /// Like [`Topic::read_from`], but page by page.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Topic::read_from`].
+    pub async fn pages_from(&self, index: u64) -> Result<ProvenEntries, ClientError> {
+        self.client.proven_entries(self.wanted(index, index <= self.since.length), Guarantee::Current).await
     }
 }

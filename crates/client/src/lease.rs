@@ -15,6 +15,7 @@
 //! check the token.
 
 mod clock;
+mod locking;
 mod waiting;
 
 pub(crate) use waiting::Lines;
@@ -33,7 +34,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
-use waiting::{MIN_POLL_INTERVAL, POLL_INTERVAL, until_free};
+use waiting::until_free;
 
 /// A [`LeaseGuard`] renews its lease this many times within one lease duration.
 pub const RENEWALS: u32 = 6;
@@ -401,41 +402,8 @@ impl Client {
         lasts: Duration,
         about: &str,
     ) -> Result<LeaseGuard, LeaseError> {
-        let candidate = self.candidate(name, lasts, about)?;
-        let line = self.lock_lines.of(candidate.name());
-        let (_first, mut is_waiting) = match line.try_lock() {
-            Ok(first) => (first, false),
-            Err(_) => {
-                let first = line.lock().await;
-                // The waiter before this one has probably just got the lease.
-                (first, until_free(self, candidate.name(), None).await)
-            }
-        };
-        loop {
-            let taken = match candidate.take().await {
-                // The client may not read the lease, so each look costs a transaction.
-                Err(error) if error.code() == ErrorCode::LeaseHeld => {
-                    is_waiting = true;
-                    tokio::time::sleep(POLL_INTERVAL.max(lasts / RENEWALS)).await;
-                    continue;
-                }
-                Err(error) if is_waiting && error.is_temporary() => {
-                    tracing::info!(%error, "the client keeps waiting for the lock");
-                    tokio::time::sleep(POLL_INTERVAL).await;
-                    continue;
-                }
-                taken => taken?,
-            };
-            is_waiting = true;
-            match taken {
-                Taken::Held(held) if held.until() > Instant::now() => return Ok(candidate.keep(held)),
-                // The ledger granted the lease, but the answer came too late: `held.until()`, the
-                // time until which the holder may act, has already passed. So try again. The next
-                // `take` renews the lease and returns a later time.
-                Taken::Held(_) => tokio::time::sleep(MIN_POLL_INTERVAL).await,
-                Taken::By { lease, left } => candidate.wait(lease, left).await,
-            }
-        }
+        let locked = self.candidate(name, lasts, about)?.lock_within(None).await?;
+        Ok(locked.expect("a wait without a limit ends only with the lease"))
     }
 
     fn max_clock_skew(&self) -> Duration {

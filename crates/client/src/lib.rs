@@ -113,6 +113,7 @@ pub mod sealed {
 }
 
 pub use builder::Builder;
+pub use checks::{check_change, check_operations};
 pub use client::governance;
 pub use client::{
     Access, AccessSettings, ChangeProposal, Client, ClientKey, ClientRights, Contract, Evidence, Leaves,

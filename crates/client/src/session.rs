@@ -275,6 +275,21 @@ impl Session {
             Kind::File { path, .. } => path.parent().map(PendingFile::in_directory),
         }
     }
+
+    /// The stored transactions of this session's ledger and key, whose outcome the client has not seen.
+    pub fn pending_transactions(&self) -> Vec<SignedTransaction> {
+        let (Kind::File { ledger, sender, .. }, Some(pending)) = (&self.0, self.pending()) else {
+            return Vec::new();
+        };
+        let files = std::fs::read_dir(&pending.directory).into_iter().flatten().flatten();
+        // An unreadable file was deleted meanwhile, or a crash has cut it short before its transaction was sent.
+        let found = files.filter_map(|file| pending.find(&file.path().file_stem()?.to_str()?.parse().ok()?));
+        let is_own =
+            |one: &SignedTransaction| (one.transaction.ledger, one.transaction.sender) == (*ledger, *sender);
+        let mut own = Vec::from_iter(found.filter(is_own));
+        own.sort_by_key(|signed| signed.transaction.nonce());
+        own
+    }
 }
 
 /// Creates `directory` and any missing parents. Only the owner may read the new directories,

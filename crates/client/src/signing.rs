@@ -40,6 +40,10 @@ impl QueuedKey {
         Self { failure: failure.clone(), ..self }
     }
 
+    pub(crate) fn with_timeout(self, timeout: std::time::Duration) -> Self {
+        Self { key: self.key.with_timeout(timeout), ..self }
+    }
+
     fn noted<T>(&self, signed: Result<T, SignError>) -> Result<T, SignError> {
         signed.inspect_err(|error| _ = self.failure.send_replace(Some(error.clone())))
     }

@@ -178,6 +178,11 @@ impl Writer {
         async move { flushed.await.unwrap_or_else(|_| Err(ClientError::Closed.into())) }
     }
 
+    /// Sends no further write: those that wait are [not sent](WriteError::NotSent). Transactions in flight go on.
+    pub fn give_up(&self) {
+        let _ = self.commands.send(Command::GiveUp);
+    }
+
     fn hash(&self, target: Target<'_>) -> u64 {
         self.shared.hasher.hash_one(target)
     }
@@ -188,10 +193,10 @@ impl Writer {
         let encoded = self.encode(target, &Operations(operations));
         let bytes = WRITE_OVERHEAD_BYTES + encoded.as_ref().map_or(0, |write| write.bytes().len() as u64);
         let handed = self.shared.handed.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let (reply, result) = oneshot::channel();
+        let ((reply, result), input_error) = (oneshot::channel(), encoded.as_ref().err().cloned());
         let _ = self.commands.send(Command::Write(Write { bytes, reply }, encoded));
         let fits_from = handed.saturating_sub(QUEUE_BYTES);
-        PendingWrite::new(result, self.finished.clone(), fits_from, self.stop.clone())
+        PendingWrite::new(result, self.finished.clone(), fits_from, self.stop.clone(), input_error)
     }
 
     fn encode(&self, target: u64, operations: &Operations) -> Result<Encoded, WriteError> {

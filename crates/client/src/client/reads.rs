@@ -120,9 +120,13 @@ impl Client {
     }
 
     /// Returns all keys that start with `prefix`. See [`crate::Kv::list`] for details.
-    pub(crate) async fn list_keys(&self, prefix: &[u8]) -> Result<Listing, ClientError> {
+    pub(crate) async fn list_keys(
+        &self,
+        prefix: &[u8],
+        without_values: bool,
+    ) -> Result<Listing, ClientError> {
         let height = self.read_index().await?;
-        self.in_time(read_all_keys(&self.pool, prefix, height)).await
+        self.in_time(read_all_keys(&self.pool, prefix, without_values, height)).await
     }
 
     /// Lists the keys of the application `app` that start with `prefix`, each with its proven value.

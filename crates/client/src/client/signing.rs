@@ -48,6 +48,13 @@ impl Drop for Taken<'_> {
 }
 
 impl Client {
+    /// Returns a client that waits this long for a signer outside the process. [`Client::with_timeout`] leaves
+    /// that limit as it is.
+    #[must_use]
+    pub fn with_signer_timeout(self, timeout: std::time::Duration) -> Self {
+        Self { key: self.key.map(|key| key.with_timeout(timeout)), ..self }
+    }
+
     /// Signs `operations` as a transaction for the `kv` application, using the session's next
     /// number. If the session is kept in a file, this method also saves the transaction next to
     /// that file. It blocks while a signer outside the process works; [`Client::sign_async`] does not.

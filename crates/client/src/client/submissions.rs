@@ -25,7 +25,25 @@ use tokio::time::Instant;
 /// request's timeout is that wait plus this margin.
 const ANSWER_MARGIN: Duration = Duration::from_secs(2);
 
+type Keep = dyn Fn(&Arc<SignedTransaction>) + Send + Sync;
+
+#[derive(Clone)]
+pub(super) struct OnUnknown(Arc<Keep>);
+
+impl std::fmt::Debug for OnUnknown {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("OnUnknown")
+    }
+}
+
 impl Client {
+    /// Returns a client that passes each transaction whose outcome is [`Outcome::Unknown`] to `keep`, so that
+    /// the program can [submit](Client::submit) it again.
+    #[must_use]
+    pub fn on_unknown(&self, keep: impl Fn(&Arc<SignedTransaction>) + Send + Sync + 'static) -> Self {
+        Self { on_unknown: Some(OnUnknown(Arc::new(keep))), ..self.clone() }
+    }
+
     /// Signs and submits `operations` as a transaction for the `kv` application. Waits until the
     /// outcome is known or the client's timeout elapses.
     ///
@@ -131,6 +149,9 @@ impl Client {
             };
             if outcome.code() == Some(ErrorCode::Expired) {
                 outcome = self.settle_expired(outcome, &transaction, deadline).await?;
+            }
+            if let (Outcome::Unknown { .. }, Some(OnUnknown(keep))) = (&outcome, &self.on_unknown) {
+                keep(&transaction);
             }
             if let Some(time) = outcome.ledger_time() {
                 self.pool.clock.observe_ledger(time);

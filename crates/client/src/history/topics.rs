@@ -77,6 +77,7 @@ impl TopicHistory {
                     self.end = Some(begin);
                     continue;
                 }
+                Err(Lack::Doubtful(error)) if self.page == 1 => return Err(error),
                 Err(lack) => (matches!(lack, Lack::NoProof { .. }), lack.into_error()),
             };
             match error {

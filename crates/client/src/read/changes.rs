@@ -1,6 +1,6 @@
 //! Lets a client watch keys and receive their changes as a stream.
 
-use super::block::Change;
+use super::block::{Change, VerifiedBlock};
 use super::following::Followers;
 use super::resume::{ExpiryGap, Resumed, resume};
 use crate::error::ClientError;
@@ -19,6 +19,7 @@ pub struct Changes {
     /// The height of the first block whose changes the caller wants.
     from: u64,
     prefix: Vec<u8>,
+    look_back: Option<u64>,
     /// `None` until the watch has begun.
     following: Option<Resumed>,
     /// The task that computes the value of `following`.
@@ -41,7 +42,23 @@ pub struct BlockChanges {
 impl Changes {
     pub(crate) fn new(followers: Arc<Followers>, prefix: Vec<u8>, from: u64) -> Self {
         let (from, found) = (from.max(1), VecDeque::new());
-        Self { followers, from, prefix, following: None, beginning: None, found, sender: None }
+        Self {
+            followers,
+            from,
+            prefix,
+            look_back: None,
+            following: None,
+            beginning: None,
+            found,
+            sender: None,
+        }
+    }
+
+    /// Sets how many blocks before its first the watch reads to close an [`ExpiryGap`], however long that takes.
+    #[must_use]
+    pub fn look_back(mut self, blocks: u64) -> Self {
+        self.look_back = Some(blocks);
+        self
     }
 
     /// Waits for the next change, and returns it with the height of its block. To continue after a
@@ -70,13 +87,25 @@ impl Changes {
             let changes = self.found.drain(..).map(|(_, change, sender)| (change, sender)).collect();
             return Ok(BlockChanges { height, changes });
         }
-        let Resumed { blocks, expiries, .. } = self.following().await?;
-        let block = blocks.next_shared().await?;
-        let changes = expiries.changes(&block).into_iter().map(|change| {
+        let (block, changes) = self.next_whole_block().await?;
+        let changes = changes.into_iter().map(|change| {
             let made_by = block.transactions.get(change.index as usize);
             (change, made_by.map(|(_, signed, _)| signed.transaction.sender))
         });
         Ok(BlockChanges { height: block.header.height.get(), changes: changes.collect() })
+    }
+
+    /// Like [`Changes::next_block`], but returns the block itself too. It skips the rest of a block that
+    /// [`Changes::next`] has begun.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Changes::next`].
+    pub async fn next_whole_block(&mut self) -> Result<(Arc<VerifiedBlock>, Vec<Change>), ClientError> {
+        self.found.clear();
+        let Resumed { blocks, expiries, .. } = self.following().await?;
+        let block = blocks.next_shared().await?;
+        let changes = expiries.changes(&block);
+        Ok((block, changes))
     }
 
     /// Tells which expiries the watch may miss; `None` if it reports all. The answer does not change,
@@ -99,7 +128,7 @@ impl Changes {
                 // A separate task does not lose its work if the caller cancels this call. The next
                 // call picks up the task's result.
                 let (followers, prefix, from) = (&self.followers, &self.prefix, self.from);
-                let start = || tokio::spawn(resume(followers.clone(), prefix.clone(), from));
+                let start = || tokio::spawn(resume(followers.clone(), prefix.clone(), from, self.look_back));
                 let begun = self.beginning.get_or_insert_with(start).await;
                 self.beginning = None;
                 let begun = begun.map_err(|_| ClientError::Closed)??;

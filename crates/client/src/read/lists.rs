@@ -68,9 +68,15 @@ pub(super) fn is_full(entries: usize, bytes: usize) -> bool {
 
 /// All keys with `prefix`, in order, from a state at `height` or later. If the pages come from
 /// several states, reads the list a second time.
-pub(crate) async fn read_all_keys(pool: &Pool, prefix: &[u8], height: u64) -> Result<Listing, ClientError> {
+pub(crate) async fn read_all_keys(
+    pool: &Pool,
+    prefix: &[u8],
+    without_values: bool,
+    height: u64,
+) -> Result<Listing, ClientError> {
     let (gateways, progress) = (pool.gateways(), &Progress::default());
-    let read_at = |gateway| read_from(gateway, prefix, height, progress);
+    let scan = KvScan { prefix: prefix.to_vec(), after: None, limit: LIMIT, without_values };
+    let read_at = |gateway| read_from(gateway, scan.clone(), height, progress);
     let read = || from_any(pool, pool.in_order(&gateways), progress, read_at);
     let first = Some(read().await.map_err(Lack::into_error)?).filter(|first| first.heights.is_snapshot());
     match first {
@@ -81,11 +87,10 @@ pub(crate) async fn read_all_keys(pool: &Pool, prefix: &[u8], height: u64) -> Re
 
 async fn read_from(
     gateway: &Gateway,
-    prefix: &[u8],
+    mut scan: KvScan,
     height: u64,
     progress: &Progress,
 ) -> Result<Listing, Lack> {
-    let mut scan = KvScan { prefix: prefix.to_vec(), after: None, limit: LIMIT, without_values: false };
     let (mut entries, mut before, mut bytes, mut noted) = (Vec::new(), None::<ListHeights>, 0, (0, 0));
     loop {
         let first = before.map_or(0, |heights| heights.first);
@@ -103,7 +108,7 @@ async fn read_from(
             entries.push(KeyValue { key, value, height, index });
         }
         if page.more != Some(true) {
-            check(prefix, &entries).map_err(|why| forged(gateway, why))?;
+            check(&scan.prefix, &entries).map_err(|why| forged(gateway, why))?;
             return Ok(Listing { entries, heights });
         }
         if scan.after.replace(page.next) >= scan.after {

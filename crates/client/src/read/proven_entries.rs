@@ -129,7 +129,7 @@ impl ProvenEntries {
                 match self.authors.step(from..self.wanted.end).await {
                     Ok(found) => return Ok(found.into_iter().map(|one| one.entry).collect()),
                     Err(Lack::NoProof { until, .. }) => self.authors_from = until,
-                    Err(Lack::Failed(error)) => return Err(error),
+                    Err(lack) => return Err(lack.into_error()),
                 }
             }
             let end = self.authors_from.min(self.wanted.end);

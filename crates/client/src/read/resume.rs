@@ -57,6 +57,7 @@ pub(super) async fn resume(
     followers: Arc<Followers>,
     prefix: Vec<u8>,
     from: u64,
+    look_back: Option<u64>,
 ) -> Result<Resumed, ClientError> {
     let mut blocks = Blocks::new(followers.clone(), from - 1);
     if from == 1 {
@@ -77,7 +78,8 @@ pub(super) async fn resume(
     }
     let (mut expiries, mut gap) = (Expiries::new(prefix.clone()), None);
     if found.lacks_through.is_some() || found.failure.is_some() {
-        let (set_before, why) = read_earlier(&followers.pool, &prefix, from, &mut expiries).await?;
+        let (set_before, why) =
+            read_earlier(&followers.pool, &prefix, from, look_back, &mut expiries).await?;
         let (complete_from, why) = match found.failure {
             Some(failure) => (None, format!("too few gateways have listed the keys that expire ({failure})")),
             None => (found.lacks_through.map(|height| height.saturating_add(1)), why.to_owned()),
@@ -102,10 +104,11 @@ async fn read_earlier(
     pool: &Arc<Pool>,
     prefix: &[u8],
     from: u64,
+    look_back: Option<u64>,
     expiries: &mut Expiries,
 ) -> Result<(u64, &'static str), ClientError> {
     let (mut known_from, mut kept_from) = (from, 1);
-    let (mut depth, mut most_bytes) = (EARLIER_BLOCKS, u64::MAX);
+    let (mut depth, mut most_bytes) = (look_back.unwrap_or(EARLIER_BLOCKS), u64::MAX);
     // One pass is near and one far, and each may have to begin again at the first block that is kept.
     for _ in 0..4 {
         let first = from.saturating_sub(depth).max(kept_from);
@@ -115,7 +118,8 @@ async fn read_earlier(
         match replay(pool, prefix, first..from, most_bytes).await {
             Ok(Some((found, bytes))) => {
                 (*expiries, known_from, most_bytes) = (found, first, MAX_EARLIER_BYTES);
-                depth = (MAX_EARLIER_BYTES / 2 * (from - first) / bytes.max(1)).min(MAX_EARLIER_BLOCKS);
+                let affordable = MAX_EARLIER_BYTES / 2 * (from - first) / bytes.max(1);
+                depth = look_back.unwrap_or(affordable.min(MAX_EARLIER_BLOCKS));
             }
             Ok(None) => break,
             Err(error) if is_missing(&error) => {

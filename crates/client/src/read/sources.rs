@@ -20,6 +20,8 @@ pub(crate) enum Lack {
     NoProof { until: u64, why: ClientError },
     /// Anything else. [`ClientError::TooOld`] means that the gateway may catch up.
     Failed(ClientError),
+    /// Gateways say that they have pruned the block, but so few that all may lie.
+    Doubtful(ClientError),
 }
 
 impl From<ClientError> for Lack {
@@ -30,12 +32,12 @@ impl From<ClientError> for Lack {
 
 impl Lack {
     fn error(&self) -> &ClientError {
-        let (Self::NoProof { why, .. } | Self::Failed(why)) = self;
+        let (Self::NoProof { why, .. } | Self::Failed(why) | Self::Doubtful(why)) = self;
         why
     }
 
     pub(crate) fn into_error(self) -> ClientError {
-        let (Self::NoProof { why, .. } | Self::Failed(why)) = self;
+        let (Self::NoProof { why, .. } | Self::Failed(why) | Self::Doubtful(why)) = self;
         why
     }
 }
@@ -157,10 +159,14 @@ fn weigh(lacks: Vec<Lack>, witnesses: usize, on_its_way: Option<ClientError>) ->
         Lack::NoProof { until, .. } => Some((3, *until)),
         Lack::Failed(TooOld(_)) if !is_missing => Some((4, 0)),
         Lack::Failed(Pruned(why)) => Some((5, why.first_kept().unwrap_or(0))),
-        Lack::Failed(_) => None,
+        Lack::Failed(_) | Lack::Doubtful(_) => None,
     };
     let (telling, others): (Vec<_>, Vec<_>) = lacks.into_iter().partition(|lack| rank(lack).is_some());
-    telling.into_iter().min_by_key(rank).unwrap_or_else(|| {
+    let doubted = |lack| match lack {
+        Lack::Failed(error @ Pruned(_)) if !is_missing => Lack::Doubtful(error),
+        other => other,
+    };
+    telling.into_iter().min_by_key(rank).map(doubted).unwrap_or_else(|| {
         let why = |lack: Lack| match lack.into_error() {
             Unreachable(why) => why,
             other => other.into(),
@@ -182,6 +188,8 @@ mod tests {
         assert!(matches!(found, Lack::Failed(ClientError::BadAnswer { .. })), "{found:?}");
         let found = weigh(vec![lie(), no_proof(u64::MAX), no_proof(5)], 2, None);
         assert!(matches!(found, Lack::NoProof { until: 5, .. }), "{found:?}");
+        assert!(matches!(weigh(vec![pruned()], 2, None), Lack::Doubtful(_)));
+        assert!(matches!(weigh(vec![pruned(), pruned()], 2, None), Lack::Failed(ClientError::Pruned(_))));
         let found = weigh(vec![ClientError::MayNotRead("".into()).into()], 2, None);
         assert!(matches!(found, Lack::Failed(ClientError::Unreachable(_))), "{found:?}");
     }

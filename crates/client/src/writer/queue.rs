@@ -261,7 +261,7 @@ impl Queue {
     }
 
     fn enqueue(&mut self, entry: Entry) {
-        if let Some((_, cause)) = self.stopped.as_ref().filter(|(number, _)| *number < entry.number) {
+        if let Some((_, cause)) = self.stopped.as_ref().filter(|(number, _)| *number <= entry.number) {
             return self.fail(entry.number, entry.write, WriteError::NotSent(cause.clone()));
         }
         self.waiting_bytes += entry.encoded.bytes().len();
@@ -282,12 +282,22 @@ impl Queue {
         self.flushes.note_failure(number, &error);
         self.finish(write, Err(error.clone()));
         if self.stops_on_failure && self.stopped.as_ref().is_none_or(|(first, _)| number < *first) {
-            self.stop.get_or_init(|| error.clone());
-            let cause = Arc::new(error);
-            self.stopped = Some((number, cause.clone()));
-            let later = self.take_waiting(self.place_of(number)..self.waiting.len());
-            self.fail_all(later, &WriteError::NotSent(cause));
+            self.stop_at(number, error);
         }
+    }
+
+    /// Sends no more writes, not even those that return from a failed transaction.
+    pub(super) fn give_up(&mut self) {
+        self.stop_at(0, ClientError::Closed.into());
+    }
+
+    /// Sends no write from `number` on.
+    fn stop_at(&mut self, number: u64, error: WriteError) {
+        self.stop.get_or_init(|| error.clone());
+        let cause = Arc::new(error);
+        self.stopped = Some((number, cause.clone()));
+        let later = self.take_waiting(self.place_of(number)..self.waiting.len());
+        self.fail_all(later, &WriteError::NotSent(cause));
     }
 
     fn finish(&mut self, write: Write, result: Result<Written, WriteError>) {

@@ -19,6 +19,7 @@ pub struct PendingWrite {
     /// This write fits into the queue once `finished` has reached this value.
     fits_from: u64,
     stop: Arc<OnceLock<WriteError>>,
+    input_error: Option<WriteError>,
 }
 
 impl PendingWrite {
@@ -27,8 +28,14 @@ impl PendingWrite {
         finished: watch::Receiver<u64>,
         fits_from: u64,
         stop: Arc<OnceLock<WriteError>>,
+        input_error: Option<WriteError>,
     ) -> Self {
-        Self { result, finished, fits_from, stop }
+        Self { result, finished, fits_from, stop, input_error }
+    }
+
+    /// The result of a write that is invalid or too large, which is known at once.
+    pub fn input_error(&self) -> Option<&WriteError> {
+        self.input_error.as_ref()
     }
 
     /// Waits while the writer's queue is full. A loop that does not wait for each result calls this

@@ -17,6 +17,7 @@ pub(super) enum Command {
     Write(Write, Result<Encoded, WriteError>),
     Flush(oneshot::Sender<Result<(), WriteError>>),
     StopOnFailure(bool),
+    GiveUp,
 }
 
 /// Runs until all senders of `commands` are dropped and every write has its result.
@@ -47,6 +48,7 @@ pub(super) async fn run(
                 Command::Write(write, encoded) => queue.push(write, encoded),
                 Command::Flush(reply) => queue.flush(reply),
                 Command::StopOnFailure(stops) => queue.stop_on_failure(stops),
+                Command::GiveUp => queue.give_up(),
             }
         }
         if let Some(doubt) = queue.next_doubt() {

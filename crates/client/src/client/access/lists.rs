@@ -231,11 +231,20 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn operators(&self) -> Result<Vec<OperatorKey>, ClientError> {
+        Ok(self.operator_listing().await?.0)
+    }
+
+    /// Like [`Access::operators`], with the blocks that the list shows.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::operators`].
+    pub async fn operator_listing(&self) -> Result<(Vec<OperatorKey>, ListHeights), ClientError> {
         let operator = |Entry { id, name, data }| {
             let person = PublicKey(data.try_into().map_err(|_| unreadable())?);
             Ok(OperatorKey { key: PublicKey(id), name, person })
         };
-        self.list(Kind::Operators, "").await?.map(operator).collect()
+        let Found { entries, heights, .. } = self.listing(Kind::Operators, "").await?;
+        Ok((entries.into_values().map(operator).collect::<Result<_, ClientError>>()?, heights))
     }
 
     /// Returns the pending proposals. For changes of members, see [`Access::membership`].
@@ -243,10 +252,19 @@ impl Access<'_> {
     /// # Errors
     /// Fails in the same cases as [`Access::clients`].
     pub async fn proposals(&self) -> Result<Vec<ChangeProposal>, ClientError> {
+        Ok(self.proposal_listing().await?.0)
+    }
+
+    /// Like [`Access::proposals`], with the blocks that the list shows.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::proposals`].
+    pub async fn proposal_listing(&self) -> Result<(Vec<ChangeProposal>, ListHeights), ClientError> {
         let proposal = |Entry { id, data, .. }| {
             Some(ChangeProposal { id: TransactionId(id), pending: PendingChanges::from_bytes(&data).ok()? })
         };
-        Ok(self.list(Kind::Proposals, "").await?.filter_map(proposal).collect())
+        let Found { entries, heights, .. } = self.listing(Kind::Proposals, "").await?;
+        Ok((entries.into_values().filter_map(proposal).collect(), heights))
     }
 
     /// Returns the names of the ledger's applications: that of the genesis, and then those that
@@ -256,7 +274,7 @@ impl Access<'_> {
     /// Fails in the same cases as [`Access::clients`].
     pub async fn applications(&self) -> Result<Vec<String>, ClientError> {
         let first = self.client.trust().genesis().app.clone();
-        let added = self.list(Kind::Applications, "").await?.map(|entry| entry.name);
+        let added = self.listing(Kind::Applications, "").await?.entries.into_values().map(|entry| entry.name);
         Ok(std::iter::once(first.clone()).chain(added.filter(|name| *name != first)).collect())
     }
 
@@ -269,11 +287,6 @@ impl Access<'_> {
     pub async fn holders(&self, role: &str) -> Result<Vec<ClientKey>, ClientError> {
         check_role_name(role)?;
         self.listing(Kind::Holders, role).await?.clients()
-    }
-
-    /// Returns the entries of a list, sorted by id. An empty `name` matches all entries.
-    async fn list(&self, kind: Kind, name: &str) -> Result<impl Iterator<Item = Entry> + use<>, ClientError> {
-        Ok(self.listing(kind, name).await?.entries.into_values())
     }
 
     fn listing<'s>(&'s self, kind: Kind, name: &'s str) -> BoxFuture<'s, Result<Found, ClientError>> {

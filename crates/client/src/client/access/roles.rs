@@ -41,6 +41,11 @@ pub struct ClientRights {
 }
 
 impl ClientRights {
+    /// The rights of a `client` with these `roles` and no limit on its budget.
+    pub fn new(client: PublicKey, height: u64, roles: Vec<Role>) -> Self {
+        Self { client, height, roles, allowance: None }
+    }
+
     /// Whether the roles have `rights` on `range`, a range of the state keys of `app`. For each
     /// right, the range must lie within one grant. [`KeyRange::behind`] gives the state keys of `kv`.
     ///

@@ -194,7 +194,7 @@ async fn a_list_from_several_states_names_its_blocks() {
         (heights.first, heights.last, heights.is_snapshot(), pager.is_current()),
         (7, 8, false, false)
     );
-    let listing = read_all_keys(&*serve(&[&at(7)]).await, b"", 0).await.unwrap();
+    let listing = read_all_keys(&*serve(&[&at(7)]).await, b"", false, 0).await.unwrap();
     assert_eq!((listing.entries.len(), listing.heights.first, listing.heights.last), (2, 9, 10));
 }
 

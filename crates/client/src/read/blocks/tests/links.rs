@@ -115,7 +115,8 @@ async fn large_answers_arrive_through_slow_links() {
     let blocks = ledger(&trust_root(), vec![vec![put("a", &"x".repeat(LARGE_BYTES))]]);
     let (pool, mocks) = gateways(&[Pace::SlowLink; 4], &blocks).await;
     let mut stream = BlockReader::new(pool.clone(), 1);
-    let reads = async { tokio::join!(stream.next(), read_block(&pool, 1), read_all_keys(&pool, b"", 0)) };
+    let reads =
+        async { tokio::join!(stream.next(), read_block(&pool, 1), read_all_keys(&pool, b"", false, 0)) };
     let (streamed, read, listed) = ends(reads).await;
     assert_eq!(streamed.unwrap(), read.unwrap());
     assert_eq!(listed.unwrap().entries[0].value.len(), LARGE_BYTES);
@@ -145,7 +146,12 @@ async fn a_gateway_that_drips_bytes_holds_no_read() {
     let (pool, _) = gateways(&paces, &small_blocks(1)).await;
     let mut stream = BlockReader::new(pool.clone(), 1);
     let reads = async {
-        tokio::join!(stream.next(), read_block(&pool, 1), read_block(&pool, 2), read_all_keys(&pool, b"", 0))
+        tokio::join!(
+            stream.next(),
+            read_block(&pool, 1),
+            read_block(&pool, 2),
+            read_all_keys(&pool, b"", false, 0)
+        )
     };
     let (streamed, read, missing, listed) = ends(reads).await;
     assert_eq!(streamed.unwrap(), read.unwrap());
