@@ -25,11 +25,20 @@ choose() {
   [ $# -gt 0 ] || chosen=("${PARTS[@]}")
 }
 
-# Installs the Python client with its tools, for $python.
-python_client() {
-  venv target/python crates/client/python/pyproject.toml
-  "$python" -m pip install --quiet --disable-pip-version-check -e "crates/client/python[test]"
+# Installs the tools of the Python client for $python, which finds the package in the checkout. pip would compile the
+# Rust client a second time, so the package gets the module that cargo builds with the workspace.
+python_tools() {
+  local package=crates/client/python
+  venv target/python $package/pyproject.toml
+  "$python" -c "import tomllib; print(*tomllib.load(open('$package/pyproject.toml', 'rb'))['project']['optional-dependencies']['test'], sep='\n')" |
+    "$python" -m pip install --quiet --disable-pip-version-check --requirement /dev/stdin
+  echo "$PWD/$package" > "$("$python" -c "import sysconfig; print(sysconfig.get_path('purelib'))")/quorate_client.pth"
+  ln -sf "$PWD/target/debug/libquorate_python.so" $package/quorate_client/_native.abi3.so
 }
+
+python_module() { cargo build --workspace --locked --lib; }
+
+python_client() { python_tools && python_module; }
 
 cargo_deny() {
   local dir=$PWD/target/house version=0.19.0

@@ -7,7 +7,7 @@ FROM rust:1.95-bookworm AS build
 ENV RUSTUP_TOOLCHAIN=$RUST_VERSION
 WORKDIR /src
 COPY . .
-RUN archive=$(deploy/release.sh) && mkdir /release /empty && tar -xzf "$archive" -C /release --strip-components=1
+RUN archive=$(deploy/release.sh --no-python) && mkdir /release /empty && tar -xzf "$archive" -C /release --strip-components=1
 
 # The program with a shell, for the scripts in deploy/compose.
 FROM debian:bookworm-slim AS shell

@@ -2,9 +2,10 @@
 
 from typing import Any
 
-from quorate_client import merkle, state, wire
-from quorate_client.layout import digest
-from quorate_client.trust import MemberSet
+from quorate_client import MemberSet
+
+import wire
+from layouts import digest, merkle_root, path_root, state_bit, state_leaf, state_node
 
 
 def fit(answer: Any, votes: bool, certificate: bool) -> None:
@@ -15,13 +16,13 @@ def fit(answer: Any, votes: bool, certificate: bool) -> None:
                 fit(child, votes, certificate)
     kind = answer.DESCRIPTOR.name
     if kind == "Block":
-        answer.header.tx_root = merkle.root([_leaf(one) for one in answer.txs])
-        answer.header.result_root = merkle.root([one.result for one in answer.txs])
+        answer.header.tx_root = merkle_root([_leaf(one) for one in answer.txs])
+        answer.header.result_root = merkle_root([one.result for one in answer.txs])
         answer.header.tx_count = len(answer.txs)
         answer.header_hash = wire.header_from(answer.header).hash
     elif kind == "Receipt":
-        answer.header.tx_root = _root(_leaf(answer), answer.tx_path)
-        answer.header.result_root = _root(answer.result, answer.result_path)
+        answer.header.tx_root = path_root(_leaf(answer), answer.tx_path)
+        answer.header.result_root = path_root(answer.result, answer.result_path)
     elif kind == "ProvenState":
         for leaf in answer.leaves:
             if leaf.HasField("value") and len(leaf.terminal) == 64:
@@ -48,27 +49,15 @@ def fit(answer: Any, votes: bool, certificate: bool) -> None:
 
 def _leaf(included: Any) -> bytes:
     """The leaf of a transaction. Also gives its result the transaction's new id."""
-    signed = wire.transaction_from(included.tx)
-    included.result = signed.transaction.id + included.result[32:]
-    return signed.transaction.id + signed.signature
-
-
-def _root(leaf: bytes, path: Any) -> bytes:
-    def top(index: int, count: int, siblings: list[bytes]) -> bytes:
-        if count <= 1 or not siblings:
-            return merkle._leaf(leaf)
-        half, sibling = merkle._split(count), siblings.pop()
-        if index < half:
-            return merkle._node(top(index, half, siblings), sibling)
-        return merkle._node(sibling, top(index - half, count - half, siblings))
-
-    return merkle._bind(path.count, top(path.index, path.count, list(path.siblings)))
+    txid = wire.transaction_from(included.tx).id
+    included.result = txid + included.result[32:]
+    return txid + bytes(included.tx.signature)
 
 
 def _state_root(leaf: Any) -> bytes:
     place = leaf.terminal[:32]
     leaf.terminal = place + digest(leaf.value)
-    found = state._leaf(place, digest(leaf.value))
+    found = state_leaf(place, digest(leaf.value))
     for depth, sibling in reversed(list(enumerate(leaf.siblings))):
-        found = state._node(sibling, found) if state._bit(place, depth) else state._node(found, sibling)
+        found = state_node(sibling, found) if state_bit(place, depth) else state_node(found, sibling)
     return found

@@ -7,9 +7,9 @@ from functools import partial
 from typing import Any, Self
 
 import grpc
-from quorate_client.wire import SERVICE, message
 
 from ledger import Ledger
+from wire import SERVICE, message
 
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0), ("grpc.so_reuseport", 0)]
 OWN_ANSWERS = ("GetMark", "RelayMark", "GetStatus", "GetWaits", "ReadSigned")

@@ -5,9 +5,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from quorate_client.wire import SERVICE
-
 from forging import fit
+from wire import SERVICE
 
 # A number can be too high or too low, and bytes can be wrong at either end.
 CHANGES = ("alter", "alter back", "drop")

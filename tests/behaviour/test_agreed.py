@@ -8,17 +8,14 @@ import grpc
 import pytest
 import wasmtime
 from quorate_client import Append, Key, Put
-from quorate_client.access import Access
-from quorate_client.agreed import signed_bytes
-from quorate_client.layout import tag, u64
-from quorate_client.state import kv_key
-from quorate_client.wire import SERVICE, message
 
 from driver import DRIVERS
 from forging import fit
 from gateway import OPTIONS, Gateways, OldNodeError
+from layouts import access_token, answer_statement, kv_key, tag, u64
 from ledger import PATIENCE_S, ROOT, until
 from truth import differences
+from wire import SERVICE, message
 
 pytestmark = pytest.mark.parametrize("call", DRIVERS, indirect=True)
 
@@ -45,7 +42,7 @@ class Member:
             content(answer)
         for name, value in {"answer": answer.SerializeToString(), **fields}.items():
             setattr(signed, name, value)
-        signed.signature = self.transport.sign(signed_bytes(self.id, request_of(passing).question, signed))
+        signed.signature = self.transport.sign(answer_statement(self.id, request_of(passing).question, signed))
 
     def replay(self, passing, change, token=()):
         """Sends the true answer that the gateway's node gives to another question."""
@@ -207,7 +204,7 @@ def test_one_member_that_signs_lies_changes_no_result(call, ledger, member):
 def test_answers_to_another_question_never_count(call, ledger, member):
     """All four gateways replay them, so they would agree."""
     operator = Key.read(ledger.key("operator"))
-    token = [("authorization", Access(operator, member.id, True).header())]
+    token = [("authorization", access_token(operator, member.id))]
     cases = {
         "an earlier nonce": (LIST, setting(nonce=bytes(32)), ()),
         "another prefix": (LIST, lambda question: setattr(question.keys, "prefix", b"none/"), ()),

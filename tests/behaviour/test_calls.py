@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 from quorate_client import Append, Key, Put
-from quorate_client.layout import tag, u64
-from quorate_client.wire import message
 
 from driver import SDKS, Driver
 from gateway import Gateways, OldNodeError, OutageError
+from layouts import tag, u64
 from ledger import PATIENCE_S, digits, until
+from wire import message
 
 sdks = pytest.mark.parametrize("call", SDKS, indirect=True)
 
@@ -91,6 +91,20 @@ def test_a_watch_survives_the_loss_of_its_gateway(call, ledger, other, name):
     with Gateways(ledger, fail) as gateways:
         answer = call(ledger, "watch", name, heights[0], 4, via=gateways.addresses)
     assert answer.value == [[name, str(value)] for value in range(4)] and gateways.down
+
+
+def test_a_watch_ends_once_its_gateways_serve_another_ledger(sdk, ledger, other, name):
+    height, is_replaced = other.put(name, "seen").committed().height, False
+
+    def stray(passing):
+        if is_replaced and passing.method == "GetStatus":
+            passing.answer.ledger_id = bytes(32)
+
+    with Gateways(ledger, stray) as gateways, sdk.client(ledger, via=gateways.addresses) as client:
+        assert client("next", name, height, None).value == [height, "seen"]
+        # No connection breaks, as behind a load balancer.
+        is_replaced = True
+        sdk.fails(client("next", name, height, None), "Q0303", "", "python: BlocksError")
 
 
 @sdks

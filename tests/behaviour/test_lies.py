@@ -10,9 +10,7 @@ from queue import SimpleQueue
 
 import pytest
 import wasmtime
-from quorate_client import Acquire, Append, Cas, Key, Put
-from quorate_client.keys import public_key_to_text
-from quorate_client.wire import SERVICE
+from quorate_client import Acquire, Append, Cas, Key, Put, public_key_to_text
 
 from driver import COMMANDS, DRIVERS
 from forging import fit
@@ -20,6 +18,7 @@ from gateway import Gateways, OldNodeError
 from ledger import HOST, PATIENCE_S, ROOT, digits, running, until
 from lies import COVERS, Lie, all_fields, lies_about, name_of, paths
 from truth import differences, unproven_fields
+from wire import SERVICE
 
 # Many lies end in a timeout, so several calls run at once.
 LANES = 10

@@ -51,10 +51,11 @@ def all_work(clients, value):
 
 
 def ask_the_primary_first(clients, ledger, node):
-    """The Rust client does not show the order of its gateways."""
+    """The Rust client does not show the order of its gateways, so Python tells only who the primary is."""
     for sdk in clients.keys() - {"rust"}:
         is_pair, epoch, primary, first = clients[sdk]("primary").value
-        assert (is_pair, epoch, primary) == (True, node, f"node{node}") and first.endswith(ledger.nodes[node]), sdk
+        assert (is_pair, epoch, primary) == (True, node, f"node{node}"), sdk
+        assert sdk == "python" or first.endswith(ledger.nodes[node]), sdk
 
 
 def watched(client, sdk):
@@ -68,7 +69,7 @@ def test_an_agreed_list_needs_no_earlier_write(sdk, clients):
 def test_a_client_that_knows_only_the_standby_writes_but_has_too_few_gateways(sdk, lone, name):
     client = lone[sdk.name]
     height = client("commit", name, "forwarded").value
-    why = "the gateway of the primary" if sdk.name == "rust" else "is a standby"
+    why = "is a standby" if sdk.name == "javascript" else "the gateway of the primary"
     sdk.fails(client("get", name, "current"), "Q0510", f"too few gateways.*{why}", "ClientError")
     assert client("get", name, "proven", height).value == "forwarded"
     assert client("past", "key", name).value["writes"] == [[height, "forwarded"]]

@@ -96,8 +96,7 @@ def test_a_history_finds_its_end_if_no_node_names_its_first_block(sdk, ledger, k
 
 
 def test_the_word_of_one_gateway_does_not_end_a_history(sdk, ledger, dead_first):
-    # Rust ends a topic's history as soon as no gateway that it reaches has the entries.
-    for words in HISTORIES[:1] if sdk.name == "rust" else HISTORIES:
+    for words in HISTORIES:
         answer = sdk(ledger, "past", *words, via=dead_first[:2], timeout=2)
         assert answer.error and "removed" in answer.text and not answer.warnings, answer
         assert (values(answer.gist), answer.gist["cut"]) == (["last"], False)
@@ -126,8 +125,8 @@ def test_a_transaction_in_a_removed_block_is_refused_as_such(sdk, ledger, dead_f
         if passing.method.startswith("Submit"):
             passing.answer.refused.code = "Q0509"
 
-    # Rust waits for every gateway, since the last one may have the block.
-    dead = [] if sdk.name == "rust" else dead_first[:1]
+    # Rust and Python wait for every gateway, since the last one may have the block.
+    dead = dead_first[:1] if sdk.name == "javascript" else []
     with Gateways(ledger, removed) as gateways:
         sdk.fails(sdk(ledger, "put", "a", "1", via=dead + gateways.addresses[:3]), "Q0509")
 

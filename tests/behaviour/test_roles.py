@@ -4,9 +4,19 @@ import itertools
 import time
 
 import pytest
-from quorate_client import AddClient, Append, GiveRole, Key, Permission, Put, SetBudget, allow, revoke
-from quorate_client.keys import public_key_to_text
-from quorate_client.transaction import Result
+from quorate_client import (
+    AddClient,
+    Append,
+    GiveRole,
+    Key,
+    Permission,
+    Put,
+    Result,
+    SetBudget,
+    allow,
+    public_key_to_text,
+    revoke,
+)
 
 from driver import Answer
 from gateway import DeniedError, Gateways
@@ -87,7 +97,7 @@ def holder(register):
 
 @pytest.fixture(scope="module")
 def large(ledger, propose, holder):
-    """A second role of `holder`. Rust checks a large role by other code than a small one."""
+    """A second role of `holder`. Rust and Python check a large role by other code than a small one."""
     propose(*given(ledger, holder, "large", LARGE))
     return role("large", LARGE)
 
@@ -119,11 +129,11 @@ LIES = {
 }
 # An SDK that takes such a field from the proof has no need to refuse the answer.
 IGNORED_BY = {
-    "changes a budget": "python javascript",
-    "renames a role": "python javascript",
-    "postdates its list": "rust javascript",
+    "changes a budget": "javascript",
+    "renames a role": "javascript",
+    "postdates its list": "rust python javascript",
 }
-CAUGHT = {"rust": "a role differs", "python": "has other grants|no gateway proves", "javascript": "its? lists"}
+CAUGHT = {"rust": "a role differs", "python": "a role differs", "javascript": "its? lists"}
 
 
 def test_gateways_cannot_invent_a_role_or_an_application(sdk, ledger, holder):
@@ -134,7 +144,7 @@ def test_gateways_cannot_invent_a_role_or_an_application(sdk, ledger, holder):
 
     with lying(ledger, invent) as liars, sdk.client(ledger, via=liars.addresses) as client:
         roles, applications = client("roles"), client("applications")
-    if sdk.name == "rust":
+    if sdk.name != "javascript":
         assert [name for name, *_ in roles.value] == ["all", "default", holder]
     else:
         sdk.fails(roles, "Q0602", "a role that the certified state lacks|not those in the certified state")
@@ -150,10 +160,7 @@ def test_gateways_cannot_hide_the_role_default(sdk, ledger, holder):
 
     with lying(ledger, hide) as liars:
         answer = sdk(ledger, "roles", via=liars.addresses)
-    if sdk.name == "python":
-        assert DEFAULT in answer.value
-    else:
-        sdk.fails(answer, "Q0602", CAUGHT[sdk.name])
+    sdk.fails(answer, "Q0602", CAUGHT[sdk.name])
 
 
 def test_a_gateway_cannot_invent_or_hide_the_holders_that_rust_proves(drivers, ledger, holder):
@@ -173,13 +180,14 @@ def test_a_gateway_cannot_invent_or_hide_the_holders_that_rust_proves(drivers, l
 
 
 @pytest.mark.parametrize("lie", LIES)
-@pytest.mark.parametrize("sdk", ["python", "javascript", "rust"], indirect=True)
+@pytest.mark.parametrize("sdk", ["javascript", "python", "rust"], indirect=True)
 def test_a_gateway_cannot_change_a_role(sdk, ledger, holder, lie, request):
-    held = [DEFAULT, *([request.getfixturevalue("large")] if sdk.name == "rust" else []), role(holder, SMALL)]
+    is_rust = sdk.name in ("rust", "python")
+    held = [DEFAULT, *([request.getfixturevalue("large")] if is_rust else []), role(holder, SMALL)]
     roles = [role("all", [EVERYTHING]), *held]
     with lying(ledger, LIES[lie]) as liars:
         # With only two gateways, the Rust client has to wait for the liar's list.
-        via = [liars.addresses[0], *ledger.nodes[1 : 2 if sdk.name == "rust" else 4]]
+        via = [liars.addresses[0], *ledger.nodes[1 : 2 if is_rust else 4]]
 
         def asks_the_liar():
             assert rights(sdk, ledger, holder, via=via, key=holder)["roles"] == held
@@ -187,7 +195,7 @@ def test_a_gateway_cannot_change_a_role(sdk, ledger, holder, lie, request):
 
         # A client that has found the liar slow asks the others first.
         until(asks_the_liar)
-        if sdk.name == "rust":
+        if is_rust:
             assert sdk(ledger, "roles", via=via).value == roles
         with sdk.client(ledger, via=liars.addresses[: 4 if sdk.name == "javascript" else 1]) as alone:
             answers, listed = [alone("role", name) for name, *_ in held[1:]], alone("roles")
@@ -195,8 +203,8 @@ def test_a_gateway_cannot_change_a_role(sdk, ledger, holder, lie, request):
     if sdk.name in IGNORED_BY.get(lie, ""):
         assert [answer.value for answer in answers] == held[1:]
     else:
-        for answer in answers if sdk.name == "rust" else [*answers, listed]:
-            sdk.fails(answer, "Q0505" if "postdates" in lie else "Q0602", CAUGHT[sdk.name], "python: ClientError")
+        for answer in answers if is_rust else [*answers, listed]:
+            sdk.fails(answer, "Q0602", CAUGHT[sdk.name], "python: ProofError")
 
 
 @pytest.fixture(scope="module")
@@ -348,6 +356,15 @@ def test_an_exhausted_budget_is_a_prompt_refusal_until_it_is_raised(
             assert client("resubmit").value == "committed"
         assert write("later").value is None
     assert [other.value(name + key) for key in ("refused", "behind", "later")] == [None, None, b"v"]
+
+
+def test_a_zero_budget_is_a_refusal_of_its_own(sdk, ledger, propose, register, name):
+    key = register(Permission("write", f"{name}*"), budget=1)
+    propose(SetBudget(key, 0), SetBudget("default", 0))
+    try:
+        sdk.fails(sdk(ledger, "commit", name, "1", key=key), "Q0415", "its budget is zero")
+    finally:
+        propose(SetBudget("default", 1_000))
 
 
 def test_a_gateway_cannot_put_its_own_words_into_a_failure(sdk, ledger, register, name):

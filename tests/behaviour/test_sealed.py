@@ -21,20 +21,30 @@ from quorate_client import (
     PutIfAbsent,
     ReaderKey,
     RemoveClient,
-    boxes,
     public_key_from_text,
-    readers,
-    state,
-    wire,
 )
 from quorate_client import public_key_to_text as qpk
-from quorate_client.layout import digest, long, short, tag, u32, u64
-from quorate_client.sealed import Context, Stored
 
+import wire
 from driver import SDKS
 from forging import fit
 from gateway import Gateways
+from layouts import (
+    digest,
+    kv_key,
+    long,
+    reader_statement,
+    short,
+    state_bit,
+    state_leaf,
+    state_node,
+    state_place,
+    tag,
+    u32,
+    u64,
+)
 from ledger import DETACHED_BYTES, ROOT
+from sealing import Context
 from test_agreed import in_parallel, request_of
 from test_signers import Watched
 
@@ -47,7 +57,8 @@ VECTORS = json.loads((ROOT / "docs/reference/vectors/sealed.json").read_text())
 
 class ReaderFiles:
     def __init__(self, path):
-        self.key, self.file, self.named = ReaderKey.generate(), path, f"@{path}.pub"
+        self.secret = os.urandom(32)
+        self.key, self.file, self.named = ReaderKey(self.secret), path, f"@{path}.pub"
         self.public = self.key.public
         path.touch(0o600)
         path.write_text(self.key.to_pem())
@@ -125,11 +136,6 @@ def opens(client, answer, reader):
     return client.unseal(bytes.fromhex(answer.value["stored"]), [reader.key], key="deal").value == PLAIN
 
 
-def signed(author, context, commitment, box, is_detached=False):
-    signature = author.sign(context.signed_bytes(commitment, digest(box), is_detached))
-    return Stored(author.public, commitment, digest(box), signature, b"" if is_detached else box).encode()
-
-
 @pytest.mark.parametrize("kind", ["key", "topic"])
 @pytest.mark.parametrize("maker", SDKS)
 def test_each_sdk_opens_and_verifies_what_each_makes(call, maker, kind, drivers, ledger, other, author, name, ann, eve):
@@ -151,7 +157,7 @@ def test_go_agrees_with_each_sdk(call, kind, ledger, other, operator, author, na
     for is_detached in (False, True):
         made = call(ledger, "seal", kind, name, PLAIN.hex(), [eve.named, ann.named], is_detached).value
         opened = {"value": PLAIN.hex(), "author": qpk(author.public), "commitment": made["stored"][100:164]}
-        assert go("open", **place, **made, secrets=[ann.key._secret]) == opened
+        assert go("open", **place, **made, secrets=[ann.secret]) == opened
 
     made = go("seal", **place, value=PLAIN, readers=[eve.public.key, ann.public.key])
     operator.propose([AddClient(name, public_key_from_text(made["author"]))]).committed()
@@ -170,13 +176,16 @@ WAYS = ["put", "put_for", "put_if_absent", "cas", "append", "execute", "sign", "
 WAYS += ["writer.put", "writer.put_for", "writer.append"]
 # These give the options to what makes the operation, the contract's handle or the writer.
 MAKERS = ["operation", "contract", "writer"]
+# Python's driver also has the ways that return any outcome.
+ATTEMPTS = ["attempt", "attempt_payload", "contract.attempt"]
 
 
 def test_no_way_of_writing_sends_plaintext_if_asked_for_secrecy(call, ledger, author, name, ann):
     me, has_options = qpk(author.public), call.name != "rust"
     wishes = [{"readers": [me]}, {"reader": me}, {"raeders": [me]}, {"detached": True}, {"dryRun": True}]
     ways = WAYS + MAKERS if has_options else WAYS
-    ways = ways + [f"async {way}" for way in ways] if call.name == "python" else ways
+    if call.name == "python":
+        ways = [prefix + way for prefix in ("", "async ") for way in ways + ATTEMPTS]
     with Gateways(ledger) as gateways, call.client(ledger, via=gateways.addresses) as client:
         gateways.received = []
 
@@ -219,8 +228,7 @@ def test_an_error_shows_nothing_of_a_box_with_another_value(call, ledger, other,
         def commitment(self, salt, value):
             return super().commitment(salt, b"another value")
 
-    context = Lying(other.trust.ledger, "key", b"deal", author.public)
-    stored = signed(author, context, *boxes.make(context, PLAIN, [ann.public]))
+    stored = Lying(other.trust.ledger, b"deal", author).seal(PLAIN, ann.public)
     receipt = other.put("deal", stored).committed().receipt.to_json()
     assert refuses(call(ledger, "unseal", "key", "deal", stored.hex(), [ann.file], None, []), "Q0106")
     assert refuses(call(ledger, "disclose", receipt, [ann.file], None, None, []), "Q0106")
@@ -235,8 +243,8 @@ def test_a_value_has_1_to_32_distinct_readers(call, ledger, other, tmp_path, ann
 
 
 def test_another_ledger_counts_only_if_it_is_named(call, ledger, other, author, name, ann):
-    context, ids = Context(OTHER_LEDGER, "key", name.encode(), author.public), [digest(b"").hex(), OTHER_LEDGER.hex()]
-    stored = signed(author, context, *boxes.make(context, PLAIN, [ann.public]))
+    ids = [digest(b"").hex(), OTHER_LEDGER.hex()]
+    stored = Context(OTHER_LEDGER, name.encode(), author).seal(PLAIN, ann.public)
     assert refuses(call(ledger, "unseal", "key", name, stored.hex(), [ann.file], None, []), "Q0106")
     assert call(ledger, "unseal", "key", name, stored.hex(), [ann.file], None, ids).value["value"] == PLAIN.hex()
     receipt = other.put(name, stored).committed().receipt.to_json()
@@ -247,12 +255,12 @@ def test_another_ledger_counts_only_if_it_is_named(call, ledger, other, author, 
 
 def test_false_disclosures_fail(call, ledger, other, operator, author, name, ann):
     def receipt(*operations):
-        return other.execute(operations).receipt
+        return other.attempt(operations).receipt
 
     stored = other.seal(PLAIN, key=name, readers=[ann.public])
-    true = other.disclose(receipt(Put(f"{name}plain", ""), Put(name, stored)), [ann.key])
-    context, long_salt = Context(other.trust.ledger, "key", name.encode(), author.public), bytes(33)
-    long_salted = signed(author, context, context.commitment(long_salt, PLAIN), b"", is_detached=True)
+    true = other.disclose(receipt(Put(f"{name}plain", ""), Put(name, stored)), [ann.key], whole_transaction=True)
+    context, long_salt = Context(other.trust.ledger, name.encode(), author), bytes(33)
+    long_salted = context.stored(context.commitment(long_salt, PLAIN), b"")
     # These receipts prove no sealed value in operation 1.
     unfit = {
         "the expected value of a cas": receipt(Get("x"), Cas(name, stored, "plain")),
@@ -273,14 +281,16 @@ def test_false_disclosures_fail(call, ledger, other, operator, author, name, ann
         "a damaged box": replace(true, receipt=receipt(Get("x"), Put(name, stored[:-1]))),
         "another key": replace(true, receipt=receipt(Get("x"), Put(f"{name}copy", stored))),
         "a topic": replace(true, receipt=receipt(Get("x"), Append(name, stored))),
-        "a longer salt": Disclosure(receipt(Put(name, long_salted)), 0, long_salt, PLAIN),
     }
+    files = {why: one.to_json() for why, one in false.items()}
+    long_file = json.loads(Disclosure(receipt(Put(name, long_salted)), 0, bytes(32), PLAIN).to_json())
+    files["a longer salt"] = json.dumps(long_file | {"salt": long_salt.hex()})
     assert call(ledger, "verify_disclosure", true.to_json(), []).value == go_verify(other, true.to_json())
-    verdicts = in_parallel(lambda why: call(ledger, "verify_disclosure", false[why].to_json(), []), false)
+    verdicts = in_parallel(lambda why: call(ledger, "verify_disclosure", files[why], []), files)
     for why, answer in verdicts.items():
         # A decoder may already refuse the length of a salt.
         assert refuses(answer, "Q0601", *(["Q0605"] if why == "a longer salt" else [])), (why, answer)
-        assert go_verify(other, false[why].to_json()) is None, why
+        assert go_verify(other, files[why]) is None, why
     made = in_parallel(lambda why: call(ledger, "disclose", unfit[why].to_json(), [ann.file], 1, None, []), unfit)
     for why, answer in made.items():
         assert refuses(answer, "Q0601"), (why, answer)
@@ -355,7 +365,7 @@ def test_a_swapped_restored_withdrawn_or_weak_reader_key_is_refused(call, ledger
 
     def publication(public, signer):
         height = other.put(key, public).committed().height
-        return Put(signature, signer.sign(readers.signed_bytes(other.trust.ledger, owner.key.public, height, public)))
+        return Put(signature, signer.sign(reader_statement(other.trust.ledger, owner.key.public, height, public)))
 
     key, signature = owner.places
     stolen = [Put(place, other.value(place)) for place in owner.places]
@@ -393,20 +403,20 @@ def test_a_client_that_has_replaced_its_key_publishes_again(call, ledger, other,
 def certifying(ledger, leaves):
     """Gateways that prove a state of only these leaves, with the signatures of all members."""
     votes = [Key.read(ledger.folder / f"node{member}/vote.pem") for member in range(4)]
-    hashes = {state._place(key): digest(value) for key, value in leaves.items()}
+    hashes = {state_place(key): digest(value) for key, value in leaves.items()}
 
     def halves(places, depth):
-        return [[place for place in places if state._bit(place, depth) == bit] for bit in (0, 1)]
+        return [[place for place in places if state_bit(place, depth) == bit] for bit in (0, 1)]
 
     def root(places, depth):
         if len(places) > 1:
-            return state._node(*(root(half, depth + 1) for half in halves(places, depth)))
-        return state._leaf(places[0], hashes[places[0]]) if places else bytes(32)
+            return state_node(*(root(half, depth + 1) for half in halves(places, depth)))
+        return state_leaf(places[0], hashes[places[0]]) if places else bytes(32)
 
     def proven(key):
         places, siblings = list(hashes), []
         while len(places) > 1:
-            both, bit = halves(places, len(siblings)), state._bit(state._place(key), len(siblings))
+            both, bit = halves(places, len(siblings)), state_bit(state_place(key), len(siblings))
             places, siblings = both[bit], [*siblings, root(both[1 - bit], len(siblings) + 1)]
         terminal = b"".join(place + hashes[place] for place in places)
         return wire.message("ProvenLeaf")(value=leaves.get(key), siblings=siblings, terminal=terminal)
@@ -437,9 +447,9 @@ def test_only_the_newest_of_three_keys_signs_a_reader_key(call, ledger, other, a
         history += (b"\0" if key is newest else b"\1" + u64(1 << 50)) + b"\0\0" + short(b"three")
         leaves |= {b"\0\x0b" + key.public: history, b"\0\1" + key.public: b"three"}
     for signer in (middle, newest):
-        signature = signer.sign(readers.signed_bytes(other.trust.ledger, first.public, 1, ann.public.key))
+        signature = signer.sign(reader_statement(other.trust.ledger, first.public, 1, ann.public.key))
         for part, value in {"key": ann.public.key, "signature": signature}.items():
-            leaves[state.kv_key(f"{place}{part}".encode())] = u64(1) + u32(0) + long(value)
+            leaves[kv_key(f"{place}{part}".encode())] = u64(1) + u32(0) + long(value)
         with certifying(ledger, leaves) as via:
             for answer in in_parallel(lambda key: seal_for(call, ledger, qpk(key.public), via=via), keys).values():
                 assert opens(other, answer, ann) if signer is newest else refuses(answer, "Q0301"), answer

@@ -4,13 +4,14 @@ import json
 import os
 import subprocess
 import sys
-import time
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import closing
-from types import SimpleNamespace
+from multiprocessing import get_context
 
 import pytest
-from quorate_client import Append, FreezeClient, Key, Put, RemoveClient, RemoveOperator, UnfreezeClient
+from quorate_client import Append, FreezeClient, Key, Put, Reader, RemoveClient, RemoveOperator, UnfreezeClient
 
+from driver import SDKS
 from ledger import ROOT, running, settle
 from test_agreed import in_parallel
 from test_sealed import ReaderFiles
@@ -32,8 +33,8 @@ STORIES = {
 
 
 @pytest.fixture(scope="module")
-def set_clocks_right(tmp_path_factory):
-    """Until the first story calls this, the clocks of the Python SDK and of new processes are two hours behind."""
+def clock(tmp_path_factory):
+    """Puts the clocks of new processes two hours behind. Yields the file with that offset, and the patch."""
     folder, source = tmp_path_factory.mktemp("clock"), ROOT / "tests/support/shim/clock.c"
     shim, clock = folder / "clock.so", folder / "clock"
     subprocess.run([os.environ.get("CC", "cc"), "-shared", "-fPIC", "-o", shim, source, "-ldl"], check=True)
@@ -41,23 +42,11 @@ def set_clocks_right(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("LD_PRELOAD", str(shim))
         patch.setenv("CLOCK_FILE", str(clock))
-        # The deadlines of gRPC need the true time, so only the SDK's modules get the false one.
-        behind = SimpleNamespace(**vars(time) | {"time": lambda: time.time() - 7200})
-        for name, module in list(sys.modules.items()):
-            if name.startswith("quorate_client.") and vars(module).get("time") is time:
-                patch.setattr(module, "time", behind)
-
-        def set_right():
-            # The nodes have mapped the file, so it must not be truncated.
-            with clock.open("r+b") as file:
-                file.write(bytes(8))
-            patch.undo()
-
-        yield set_right
+        yield clock, patch
 
 
 @pytest.fixture(scope="module")
-def ledger(tmp_path_factory, set_clocks_right):
+def ledger(tmp_path_factory, clock):
     with running(tmp_path_factory.mktemp("ledger"), "--private") as net:
         yield net
 
@@ -75,12 +64,21 @@ def ann(ledger):
 
 
 @pytest.fixture(scope="module")
-def written(ledger, ann, set_clocks_right):
+def written(ledger, ann, clock):
     """For each key: its value, its entry in the topic `d/log`, and whether they open. The order is the topic's."""
+    file, patch = clock
+    # The SDK reads the clock in native code, so only a new process can have the false one.
+    with ProcessPoolExecutor(1, get_context("spawn")) as pool:
+        found = pool.submit(play_stories, ledger, ann.public.key, file).result()
+    patch.undo()
+    return found
+
+
+def play_stories(ledger, reader, clock):
     found = {}
 
     def write(sender, author, key, opens):
-        stored, entry = (author.seal(key.encode(), readers=[ann.public], **at) for at in ({"key": key}, LOG))
+        stored, entry = (author.seal(key.encode(), readers=[Reader(reader)], **at) for at in ({"key": key}, LOG))
         found[key] = stored, entry, opens
         return sender.execute([Put(key, stored), Append("d/log", entry)]).committed()
 
@@ -93,7 +91,9 @@ def written(ledger, ann, set_clocks_right):
             write(author, author, f"d/{name}/own", True)
             for number, (step, opens) in enumerate(zip([None, *steps], verdicts, strict=True)):
                 if step == "two hours pass":
-                    set_clocks_right()
+                    # The nodes have mapped the file, so it must not be truncated.
+                    with clock.open("r+b") as file:
+                        file.write(bytes(8))
                 elif isinstance(step, str):
                     ledger.new_key(f"{name}2")
                     author.rotate(ledger.key(f"{name}2"), at_once=step == "at once").committed()
@@ -142,7 +142,7 @@ def test_commands(ledger, written, person):
 
 
 @pytest.mark.parametrize("person", ["client", "narrow"])
-@pytest.mark.parametrize("call", ["rust", "javascript"], indirect=True)
+@pytest.mark.parametrize("call", SDKS, indirect=True)
 def test_sdks(call, ledger, written, ann, person):
     def opened(answer):
         assert not answer.error or (answer.error == "Q0106" and "its author's key" in answer.text), answer
@@ -172,7 +172,7 @@ def test_the_proxy(ledger, written, ann):
         proxy.post("open", {"key": "d/absent"}, 404)
 
 
-@pytest.mark.parametrize("call", ["rust", "javascript"], indirect=True)
+@pytest.mark.parametrize("call", SDKS, indirect=True)
 def test_a_past_value_opens_and_one_that_was_never_written_does_not(call, ledger, other, written, ann):
     key = f"d/past/{call.name}"
     ledger.run("client", "add", call.name, ledger.new_key(call.name), "--role", "wide")
@@ -190,5 +190,6 @@ def test_a_value_from_after_the_removal_is_not_disclosed(drivers, ledger, other,
         receipt, opens = other.get(key).committed().receipt.to_json(), written[key][2]
         done = ledger.attempt("receipt", "disclose", "-", "--open", "ann.pem", lines=receipt)
         assert (done.returncode == 0, bool(done.stdout)) == (opens, opens), done.stderr
-        answer = drivers("javascript")(ledger, "disclose", receipt, [ann.file], None, None, [])
-        assert answer.error == (None if opens else "Q0106"), answer
+        for sdk in ("python", "javascript"):
+            answer = drivers(sdk)(ledger, "disclose", receipt, [ann.file], None, None, [])
+            assert answer.error == (None if opens else "Q0106"), (sdk, answer)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Any
 
-from quorate_client.keys import public_key_from_text
+from quorate_client import public_key_from_text
 
 HOLD = 'touch "$0"; while [ -e "$0" ]; do sleep 0.1; done; echo $QUORATE_FENCE'
 # A command reports these proven outcomes as errors.

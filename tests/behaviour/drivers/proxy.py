@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from command import program, serve_all
-from quorate_client.keys import public_key_from_text
+from quorate_client import public_key_from_text
 
 Answer = dict[str, Any]
 # A start gives the gateways only 2 s, which many starts at once would miss.

@@ -1,5 +1,6 @@
 """Makes the suite's calls with the Python client. ../README.md has the protocol."""
 
+import asyncio
 import dataclasses
 import json
 import sys
@@ -7,19 +8,22 @@ import threading
 import time
 import traceback
 import warnings
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
-from functools import cache
+from contextlib import ExitStack, closing, nullcontext, suppress
+from functools import cache, partial
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from quorate_client import (
+    AsyncClient,
+    Cas,
     Client,
     Disclosure,
     Guard,
     IncompleteWarning,
+    NotCommittedError,
     Put,
     QuorateError,
     Reader,
@@ -30,10 +34,12 @@ from quorate_client import (
     SignedTransaction,
     Transaction,
     Unknown,
+    public_key_from_text,
+    public_key_to_text,
 )
-from quorate_client.keys import public_key_from_text, public_key_to_text
 
 Answer = dict[str, Any]
+Connect = Callable[[], Awaitable[AsyncClient]]
 printing = threading.Lock()
 kept: dict[int, Client] = {}
 warned: list[str] = []
@@ -96,8 +102,8 @@ def unhex(digits: str | None) -> bytes | None:
     return None if digits is None else bytes.fromhex(digits)
 
 
-def write_by(client: Client, way: str, name: str, value: bytes, options: dict[str, Any]) -> Any:
-    """A way that begins with `async ` uses the `AsyncClient` inside the client."""
+def write_by(client: Client, connect: Connect, way: str, name: str, value: bytes, options: dict[str, Any]) -> None:
+    """A way that begins with `async ` uses a new `AsyncClient`."""
 
     def begin(ledger: Any) -> Any:
         match way.removeprefix("async "):
@@ -107,16 +113,18 @@ def write_by(client: Client, way: str, name: str, value: bytes, options: dict[st
                 return ledger.put_for(name, value, 600, **options)
             case "cas":
                 return ledger.cas(name, None, value, **options)
-            case "execute":
-                return ledger.execute([Put(name, value)], **options)
+            case "execute" | "attempt" as method:
+                return getattr(ledger, method)([Put(name, value)], **options)
             case "operation":
                 return ledger.execute([Put(name, value, **options)])
             case "sign":
                 return ledger.submit(ledger.sign([Put(name, value)], **options))
-            case "execute_payload":
-                return ledger.execute_payload("absent", value, **options)
+            case "execute_payload" | "attempt_payload" as method:
+                return getattr(ledger, method)("absent", value, **options)
             case "contract.call":
                 return ledger.contract("absent").call(value, **options)
+            case "contract.attempt":
+                return ledger.contract("absent").attempt(value, **options)
             case "contract":
                 return ledger.contract("absent", **options).call(value)
             case "writer":
@@ -127,19 +135,32 @@ def write_by(client: Client, way: str, name: str, value: bytes, options: dict[st
                 return ledger.writer().put_for(name, value, 600, **options)
         raise ValueError(f"there is no way {way}")
 
-    async def in_loop() -> Any:
-        return await begin(client._client)
+    async def in_loop() -> None:
+        ledger = await connect()
+        try:
+            await begin(ledger)
+        finally:
+            await ledger.close()
 
-    if way.startswith("async "):
-        return client._loop.run(in_loop())
-    begun = begin(client)
-    return begun.result() if "writer" in way else begun
+    # These ways write to an application that does not exist, and raise the outcome.
+    must_fail = way.removeprefix("async ") in ("execute_payload", "contract.call", "contract")
+    with suppress(NotCommittedError) if must_fail else nullcontext():
+        if way.startswith("async "):
+            asyncio.run(in_loop())
+        elif "writer" in way:
+            begin(client).result()
+        else:
+            begin(client)
 
 
-def call(client: Client, words: list[Any]) -> Answer:
+def call(client: Client, connect: Connect, words: list[Any]) -> Answer:
     match words:
-        case ["put" | "cas" | "outcome" as name, *args]:
-            return decided(getattr(client, name)(*args))
+        case ["put", key, value]:
+            return decided(client.attempt([Put(key, value)]))
+        case ["cas", key, expected, value]:
+            return decided(client.attempt([Cas(key, expected, value)]))
+        case ["outcome", txid]:
+            return decided(client.outcome(txid))
         case ["connect" | "close"]:
             return {}
         case ["commit", key, value]:
@@ -148,7 +169,7 @@ def call(client: Client, words: list[Any]) -> Answer:
             with closing(client.watch(key)) as changes:
                 with client.lock(key, lasts=60) as held:
                     receipt = client.execute([held.guard, Put(key, value)]).committed().receipt
-                    stale = decided(client.execute([Guard(key, held.fence + 1)]))["gist"]
+                    stale = decided(client.attempt([Guard(key, held.fence + 1)]))["gist"]
                 proven, (height, change) = Receipt.from_json(receipt.to_json()).verify(client.trust), next(changes)
             found = {"fence": str(held.fence), "stale": stale, "height": proven.height, "signers": proven.signers}
             return {"gist": found | {"seen": [height, text(change.value)]}}
@@ -156,7 +177,7 @@ def call(client: Client, words: list[Any]) -> Answer:
             height, change = next(watch_of(client, prefix, start, look_back=look_back))
             return {"gist": [height, text(change.value)]}
         case ["writes", keys]:
-            writes = [writer_of(client).put_for(key, "v", 600) for key in keys]
+            writes = [writer_of(client, stop_on_failure=False).put_for(key, "v", 600) for key in keys]
             return {"gist": [failed(error) if (error := one.exception()) else {} for one in writes]}
         case ["past", kind, name]:
             history, values, ending = (client.history if kind == "key" else client.topic_history)(name), [], {}
@@ -169,8 +190,8 @@ def call(client: Client, words: list[Any]) -> Answer:
             found = {"writes": values, "from": history.complete_from, "cut": history.is_cut_short}
             return ending | {"gist": found | {"predecessor": old and [old.ledger.hex(), old.end_height]}}
         case ["primary"]:
-            members, first = client.trust.members, client._client.honest_first()[0]
-            return {"gist": [members.is_pair, client.trust.epoch, members.members[0].name, first.address]}
+            members = client.trust.members
+            return {"gist": [members.is_pair, client.trust.epoch, members.members[0].name, None]}
         case ["get", key, "proven", height]:
             return {"gist": text(client.get_proven(key, at_least=height).value)}
         case ["submit", digits]:
@@ -253,7 +274,7 @@ def call(client: Client, words: list[Any]) -> Answer:
             return both(client.contract(name).query("x"))
         case ["write_by", way, name, digits, options]:
             try:
-                write_by(client, way, name, bytes.fromhex(digits), options)
+                write_by(client, connect, way, name, bytes.fromhex(digits), options)
             except TypeError as error:
                 return {"error": "Q0106", "text": str(error)}
             return {}
@@ -272,9 +293,17 @@ def call(client: Client, words: list[Any]) -> Answer:
                 unhex(digits), map(ReaderKey.read, files), box=unhex(box), sealed_on=ids, **{kind: name}
             )
             return {"gist": plain(opened) | {"author": public_key_to_text(opened.author)}}
+        case ["open", key, files]:
+            current = client.open(key, list(map(ReaderKey.read, files)))
+            return {"gist": None if current is None else current.value.hex()}
+        case ["open_stored", kind, name, digits, files, index]:
+            opened = client.unseal(unhex(digits), list(map(ReaderKey.read, files)), index=index, **{kind: name})
+            return {"gist": opened.value.hex()}
         case ["disclose", receipt, files, operation, box, ids]:
             keys = map(ReaderKey.read, files)
-            disclosure = client.disclose(Receipt.from_json(receipt), keys, operation, box=unhex(box), sealed_on=ids)
+            disclosure = client.disclose(
+                Receipt.from_json(receipt), keys, operation, box=unhex(box), sealed_on=ids, whole_transaction=True
+            )
             return {"gist": disclosure.to_json()}
         case ["verify_disclosure", file, ids]:
             shown = Disclosure.from_json(file).verify(client.trust, ids)
@@ -300,7 +329,8 @@ def serve(request: dict[str, Any]) -> None:
             if request["call"] in ("watch", "blocks"):
                 timer.start()
                 stack.callback(timer.cancel)
-            answer = call(client, [request["call"], *request["args"]])
+            connect = partial(AsyncClient.connect, request["genesis"], **options)
+            answer = call(client, connect, [request["call"], *request["args"]])
     except Exception as error:
         answer = failed(error)
     with printing:

@@ -13,6 +13,7 @@ fn a_release_has_everything_that_a_machine_needs() {
     std::fs::create_dir_all(&tools).unwrap();
     std::fs::create_dir_all(&built).unwrap();
     std::os::unix::fs::symlink("/bin/true", tools.join("cargo")).unwrap();
+    std::os::unix::fs::symlink("/bin/echo", tools.join("maturin")).unwrap();
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_quorate"), built.join("quorate")).unwrap();
     let path = format!("{}:{}", tools.display(), std::env::var("PATH").unwrap());
     let packed = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/release.sh"))
@@ -21,6 +22,9 @@ fn a_release_has_everything_that_a_machine_needs() {
         .output()
         .unwrap();
     assert!(packed.status.success(), "{}", String::from_utf8_lossy(&packed.stderr));
+    let asked = String::from_utf8(packed.stderr).unwrap();
+    let commands = Vec::from_iter(asked.lines().filter_map(|line| line.split_once(" --manifest-path ")));
+    assert!(matches!(commands[..], [("sdist", _), ("build", _)]), "{asked}");
     let archive = String::from_utf8(packed.stdout).unwrap();
     let listed = Command::new("tar").args(["-tzf", archive.trim()]).output().unwrap();
     let listed = String::from_utf8(listed.stdout).unwrap();

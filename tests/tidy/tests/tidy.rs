@@ -28,6 +28,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("network", "types crypto"),
     ("node", "system types crypto custody codec pbft ledger storage engine proof api network"),
     ("client", "system types crypto custody sealed codec proof api"),
+    ("python", "types crypto custody proof api client"),
     ("testnet", "system types crypto storage proof node client"),
     ("proxy", "system types crypto ledger proof api client"),
     ("sql", "types crypto codec ledger proof"),

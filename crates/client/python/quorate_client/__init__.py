@@ -1,12 +1,11 @@
 """Python client for Quorate ledgers: signs transactions, submits them, and checks every answer.
 
-This package was written from docs/reference/formats.md, not from the Rust code. It therefore also tests
-whether that document is correct and complete.
+The Rust client does the work, in the module `_native`.
 """
 
-from .agent import AgentKey, read_key
+from . import _native
 from .aio import AsyncClient
-from .blocks import Block, Blocks, Change, Changes, Entry
+from .blocks import Block, Blocks, Change, Changes, Entries, Entry
 from .calls import Call, Calls
 from .changes import (
     AccessChange,
@@ -39,33 +38,32 @@ from .changes import (
     allow,
     revoke,
 )
-from .client import Client, StreamIterator
+from .client import Client
 from .contracts import AsyncContract, Contract
-from .disclosure import Disclosed, Disclosure
 from .errors import (
     BlocksError,
     ClientError,
     IncompleteWarning,
     InputError,
+    LayoutError,
+    ProofError,
     QuorateError,
     ReadDeniedError,
     RemovedError,
     SignerError,
     TooOldError,
 )
-from .expiry import Expiry, VerifiedExpiry
 from .genesis import Genesis, GenesisError, Member
 from .grants import Grant, KeyRange, Permission
-from .history import KeyHistory, PastWrite, TopicHistory
-from .keys import Key, KeyFileError, Signer, public_key_from_text, public_key_to_text
-from .layout import LayoutError
+from .history import KeyHistory, PastWrite, Predecessor, TopicHistory
+from .keys import AgentKey, Key, KeyFileError, Signer, public_key_from_text, public_key_to_text, read_key
 from .lease import Held, LeaseHeldError, LeaseLostError, LeaseRefusedError, LeaseTimeoutError
+from .listing import Items, Listing
 from .modules import ContractRecord, Module
 from .outcome import (
     Committed,
     Expired,
     Failed,
-    IgnoredOutcomeWarning,
     MissingRightError,
     NotCommittedError,
     Outcome,
@@ -75,18 +73,27 @@ from .outcome import (
     Superseded,
     Unknown,
 )
-from .predecessor import Predecessor
+from .proofs import (
+    Disclosed,
+    Disclosure,
+    Expiry,
+    Proof,
+    Receipt,
+    RightsProof,
+    StateProof,
+    Verified,
+    VerifiedExpiry,
+    VerifiedState,
+    read_proof,
+)
 from .queries import QueryAnswer, QueryFailedError
 from .reader_keys import Reader, ReaderKey
-from .receipt import Receipt, Verified
 from .registry import Operator, RegisteredClient, Settings
 from .roles import ClientRights, Role
 from .sealed import Opened, SealedError, is_sealed
 from .sealing import Detached
 from .session import Session, SessionError
-from .snapshots import Items, Listing
-from .state import ProvenState, StatePath
-from .topics import Entries
+from .streams import StreamIterator
 from .transaction import (
     FAIL_REASONS,
     Absent,
@@ -112,12 +119,12 @@ from .transaction import (
     Transaction,
     Value,
 )
-from .trust import Certificate, Handover, Header, MemberSet, ProofError, Trust
+from .trust import Certificate, Handover, Header, MemberSet, ProvenState, StatePath, Trust
 from .values import Guarantee, LocalValue, ProvenValue
 from .writer import AsyncPendingWrite, AsyncWriter, PendingWrite, Writer
-from .written import NotSentError, WriteError, Written
+from .written import IgnoredOutcomeWarning, NotSentError, WriteError, Written
 
-__version__ = "0.4.0"
+__version__ = _native.VERSION
 
 __all__ = [
     "FAIL_REASONS",
@@ -214,6 +221,7 @@ __all__ = [
     "PendingWrite",
     "Permission",
     "Predecessor",
+    "Proof",
     "ProofError",
     "ProvenState",
     "ProvenValue",
@@ -236,6 +244,7 @@ __all__ = [
     "RemovedError",
     "Result",
     "ResumeContract",
+    "RightsProof",
     "Role",
     "SealedError",
     "Session",
@@ -250,6 +259,7 @@ __all__ = [
     "Signer",
     "SignerError",
     "StatePath",
+    "StateProof",
     "StreamIterator",
     "Superseded",
     "TakeRole",
@@ -263,6 +273,7 @@ __all__ = [
     "Value",
     "Verified",
     "VerifiedExpiry",
+    "VerifiedState",
     "WriteError",
     "Writer",
     "Written",
@@ -272,5 +283,6 @@ __all__ = [
     "public_key_from_text",
     "public_key_to_text",
     "read_key",
+    "read_proof",
     "revoke",
 ]

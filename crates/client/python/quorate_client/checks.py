@@ -1,51 +1,19 @@
-"""Input validation.
-
-The checks run before the client signs. Invalid input therefore wastes neither a transaction nor a
-transaction number.
-"""
+"""Checks the types of arguments. The Rust client checks the limits of what is written."""
 
 from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable, Sequence
-from dataclasses import fields
+import sys
 from typing import SupportsIndex
 
 from .errors import InputError
-from .transaction import (
-    Acquire,
-    Append,
-    Cas,
-    Delete,
-    Expire,
-    Get,
-    Guard,
-    Holds,
-    Operation,
-    Put,
-    PutIfAbsent,
-    Release,
-)
 
 BUILT_IN = ("members", "kv", "coord")
-# The limits that apply under every version of the ledger's rules. See docs/reference/limits.md.
-_MAX_OPERATIONS, _MAX_KEY_BYTES, _MAX_NAME_BYTES, _MAX_APP_BYTES = 1_024, 1_024, 255, 32
-_LEASE_MS, _EXPIRE_MS = (1_000, 86_400_000), (1, 315_360_000_000)
+
+# See docs/reference/limits.md.
+_MAX_KEY_BYTES, _MAX_NAME_BYTES, _MAX_APP_BYTES, _MAX_ROLE_BYTES = 1_024, 255, 32, 64
 _MAX_INTEGER = (1 << 64) - 1
-_OPERATIONS = (Put, Delete, Get, Cas, PutIfAbsent, Append, Acquire, Release, Guard, Holds, Expire)
-# Maps each field that holds a name or description to a pair: the field's label in error messages,
-# and its maximum size in bytes.
-_NAMES = {
-    "key": ("the key", _MAX_KEY_BYTES),
-    "topic": ("the topic's name", _MAX_NAME_BYTES),
-    "name": ("the lease's name", _MAX_NAME_BYTES),
-    "about": ("the description of the holder", _MAX_NAME_BYTES),
-}
-# The operations that can create a key, topic or lease. This client refuses to create one with an
-# empty name: the ledger would accept it, but some API calls could not refer to it afterwards. Reads
-# and deletions may use an empty name, because another client may have created such an entry.
-_CREATING = (Put, PutIfAbsent, Cas, Append, Acquire)
 
 
 def as_bytes(data: str | bytes, what: str = "the argument") -> bytes:
@@ -62,14 +30,40 @@ def as_bytes(data: str | bytes, what: str = "the argument") -> bytes:
 
 def milliseconds(seconds: float, what: str = "a duration") -> int:
     """Converts `seconds` to a whole number of milliseconds."""
-    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not math.isfinite(seconds):
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not abs(seconds) <= sys.float_info.max:
         raise InputError(f"{what} must be a number of seconds, not {seconds!r}")
-    return round(seconds * 1_000)
+    return round(max(-_MAX_INTEGER, min(seconds, _MAX_INTEGER)) * 1_000)
+
+
+def time_limit(seconds: float | None, what: str = "the timeout") -> float | None:
+    """Checks a number of seconds that may be infinite, or left out."""
+    if seconds is not None and seconds != math.inf:
+        milliseconds(seconds, what)
+    return seconds
 
 
 def check_number(number: int, what: str) -> None:
     if type(number) is not int or not 0 <= number <= _MAX_INTEGER:
         raise InputError(f"{what} must be an integer from 0 to 2^64 - 1, not {number!r}")
+
+
+def counted(number: SupportsIndex | None, what: str) -> int | None:
+    """Checks a height or a count that may be left out."""
+    if number is None:
+        return None
+    check_number(found := number.__index__() if isinstance(number, SupportsIndex) else number, what)
+    return found
+
+
+def position(index: SupportsIndex | None, what: str) -> int | None:
+    """Checks an index into a block or a transaction. One of more than 32 bits is past the end of any."""
+    return None if (found := counted(index, what)) is None else min(found, (1 << 32) - 1)
+
+
+def wants_agreement(guarantee: str, default: str) -> bool:
+    if guarantee not in (default, "agreed"):
+        raise InputError(f"the guarantee must be {default!r} or 'agreed', not {guarantee!r}")
+    return guarantee == "agreed"
 
 
 def transaction_id(txid: str | bytes) -> bytes:
@@ -102,10 +96,14 @@ def topic_bytes(topic: str | bytes) -> bytes:
     return found
 
 
-def check_application(name: str) -> None:
-    if not isinstance(name, str):
-        raise InputError(f"the application's name must be str, not {type(name).__name__}")
-    check_length(as_bytes(name, "the application's name"), "the application's name", _MAX_APP_BYTES)
+def check_name(name: object, what: str, most: int = _MAX_APP_BYTES) -> None:
+    if not isinstance(name, str) or not name:
+        raise InputError(f"{what} must be a str that is not empty, not {name!r}")
+    check_length(as_bytes(name, what), what, most)
+
+
+def check_role(name: object) -> None:
+    check_name(name, "the role's name", _MAX_ROLE_BYTES)
 
 
 def check_contract(name: str) -> None:
@@ -114,45 +112,3 @@ def check_contract(name: str) -> None:
         raise InputError(f"the contract's name must have {rule}, unlike {name!r}")
     if name in BUILT_IN or name.startswith("quorate-"):
         raise InputError(f"no contract can have the name {name!r}: {', '.join(BUILT_IN)} and quorate-* are reserved")
-
-
-def hash_bytes(found: bytes, what: str) -> bytes:
-    if not isinstance(found, bytes) or len(found) != 32:
-        raise InputError(f"{what} must be the 32 bytes of a SHA-256 hash")
-    return found
-
-
-def check_operations(operations: Sequence[Operation]) -> None:
-    """Raises `InputError` if an operation has a wrong type, or violates the ledger's limits on lengths and durations."""
-    if isinstance(operations, _OPERATIONS) or not isinstance(operations, Iterable):
-        raise InputError(f"the operations must be a list of operations, not {type(operations).__name__}")
-    if len(operations) > _MAX_OPERATIONS:
-        raise InputError(f"the number of operations is {len(operations)}; at most {_MAX_OPERATIONS} are allowed")
-    for operation in operations:
-        if not isinstance(operation, _OPERATIONS):
-            raise InputError(f"{type(operation).__name__} is not an operation such as Put(b'key', b'value')")
-        for field in fields(operation):
-            _check_field(operation, field.name, getattr(operation, field.name))
-
-
-def _check_field(operation: Operation, name: str, value: object) -> None:
-    place = f"{type(operation).__name__}.{name}"
-    if name in ("lasts_ms", "fence"):
-        _check_integer(operation, name, place, value)
-    elif value is None and name == "expected":
-        return
-    elif not isinstance(value, (bytes, bytearray, memoryview)):
-        raise InputError(f"{place} must be bytes, not {type(value).__name__}")
-    elif name in _NAMES:
-        what, most = _NAMES[name]
-        if not value and isinstance(operation, _CREATING) and name != "about":
-            raise InputError(f"{what} is empty; 1 to {most} bytes are allowed")
-        check_length(value, what, most)
-
-
-def _check_integer(operation: Operation, name: str, place: str, value: object) -> None:
-    if isinstance(value, bool) or not isinstance(value, SupportsIndex):
-        raise InputError(f"{place} must be int, not {type(value).__name__}")
-    least, most = (0, _MAX_INTEGER) if name == "fence" else _EXPIRE_MS if isinstance(operation, Expire) else _LEASE_MS
-    if not least <= value.__index__() <= most:
-        raise InputError(f"{place} is {value}; {least} to {most} are allowed")

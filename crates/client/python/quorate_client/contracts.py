@@ -2,70 +2,51 @@
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
-import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from . import agreed
+from . import _native
 from .calls import Call, Calls
-from .changes import DeployContract, LedgerChange, encode_changes
-from .checks import as_bytes, check_contract, check_length, check_number, key_bytes
-from .contract_keys import read_keys
+from .changes import LedgerChange, checked
+from .checks import as_bytes, check_contract, counted, key_bytes, time_limit, wants_agreement
 from .errors import InputError
 from .helptext import documented_like
-from .modules import ContractRecord, Module, part_key, split, upload_payload
-from .outcome import Failed, Outcome
+from .listing import Items
+from .modules import ContractRecord
+from .outcome import Committed, Outcome
 from .payloads import payload_of
-from .queries import QueryAnswer, agreed_query, query
-from .reading import _BLOCK_WAIT_S, _OnlyStandbyError
-from .role_proofs import many_leaves
-from .roles import application_key
-from .snapshots import Items
-from .state import app_key
+from .proofs import StateProof
+from .queries import QueryAnswer
+from .registry import Registry
+from .streams import StreamIterator
+from .unproven import COMPLETENESS
 from .values import KeysGuarantee, ListGuarantee
-
-if TYPE_CHECKING:
-    from .aio import AsyncClient
-    from .client import StreamIterator, _Loop
-
-_MEMBERS = "members"
-# The first and the longest pause before a busy call is signed again. No debt lasts longer than a second.
-_FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 1.0
-# How many parts of a module one proof covers.
-_PARTS_AT_ONCE = 16
+from .waiting import run
 
 
 class AsyncContract:
     """A handle for the contract `name`. Create it with `AsyncClient.contract`."""
 
-    def __init__(self, client: AsyncClient, name: str) -> None:
+    def __init__(self, client: Registry, name: str) -> None:
         check_contract(name)
         if name == client.trust.genesis.app:
             raise InputError(f"{name!r} is the application of the genesis, not a contract: use `execute_payload`")
-        self._client, self.name = client, name
+        self._client, self._link, self.name = client, client._link, name
 
-    async def call(self, request: object, timeout: float | None = None) -> Outcome:
+    async def call(self, request: object, timeout: float | None = None) -> Committed:
         """Sends `request` in a transaction: bytes as they are, a `str` as UTF-8, and anything else as JSON.
 
         The outcome's `output` or `json()` is the contract's proven answer. While a receipt proves that
         the call was `busy`, the client signs it again after a pause, until the timeout. So the call
-        takes effect at most once.
+        takes effect at most once. Raises `NotCommittedError` unless it took effect.
         """
-        payload, pause = self._payload(request), _FIRST_PAUSE_S
-        end = time.monotonic() + (self._client.timeout if timeout is None else timeout)
-        while True:
-            begun = time.monotonic()
-            outcome = await self._client.execute_payload(self.name, payload, end - begun)
-            now = time.monotonic()
-            # A known failure is more useful than a last attempt whose outcome stays unknown.
-            has_time = now + 2 * (pause + now - begun) < end
-            if not (has_time and isinstance(outcome, Failed) and outcome.busy):
-                return outcome
-            await asyncio.sleep(pause)
-            pause = min(2 * pause, _LONGEST_PAUSE_S)
+        return (await self.attempt(request, timeout)).committed()
+
+    async def attempt(self, request: object, timeout: float | None = None) -> Outcome:
+        """Like `call`, but returns any outcome."""
+        return await self._client._outcome(
+            _native.call_contract(self._link.connection, self.name, payload_of(request), time_limit(timeout))
+        )
 
     async def query(self, request: object, *, at_least: int | None = None, guarantee: ListGuarantee = "local") -> QueryAnswer:
         """Lets one gateway run `request` like `call`, but discard the writes. That gateway can lie.
@@ -77,15 +58,8 @@ class AsyncContract:
         guarantee: With `agreed`, f + 1 members must sign the same answer, so it is true and includes every
         acknowledged call. Each member uses its own clock, so an answer that holds the time may never agree.
         """
-        client, payload = self._client, self._payload(request)
-        if at_least is not None:
-            check_number(at_least, "at_least")
-        if agreed.wants_agreement(guarantee, "local"):
-            return await agreed_query(client, self.name, payload, client._own_key().public, at_least)
-        if at_least is None and len(client.gateways) >= client.trust.members.quorum:
-            with contextlib.suppress(_OnlyStandbyError):
-                return await client._at_read_index(lambda height: query(client, self.name, payload, height))
-        return await query(client, self.name, payload, client._own_height if at_least is None else at_least)
+        least, is_agreed = counted(at_least, "at_least"), wants_agreement(guarantee, "local")
+        return await self._link.result(_native.query(self._link.connection, self.name, payload_of(request), least, is_agreed))
 
     async def get(self, key: str | bytes, *, at_least: int | None = None) -> bytes | None:
         """The proven value of one of the contract's keys; `None` if the key is absent.
@@ -94,11 +68,13 @@ class AsyncContract:
 
         at_least: Accept any state from the block at this height on. This needs no quorum of gateways.
         """
-        client, wanted = self._client, app_key(self.name, key_bytes(key))
-        if at_least is None:
-            return (await client._current_leaf(wanted))[1]
-        check_number(at_least, "at_least")
-        return (await client._read([wanted], at_least, 0, _BLOCK_WAIT_S)).state.leaves[0][0]
+        return await self._link.result(
+            _native.contract_get(self._link.connection, self.name, key_bytes(key), counted(at_least, "at_least"))
+        )
+
+    async def prove(self, key: str | bytes) -> StateProof:
+        """Like `get`, but returns the proof of the key's value or absence, which you can save."""
+        return await self._link.result(_native.prove(self._link.connection, self.name, key_bytes(key), False))
 
     async def keys(
         self, prefix: str | bytes = b"", *, at_least: int | None = None, guarantee: KeysGuarantee = "current"
@@ -111,13 +87,14 @@ class AsyncContract:
 
         guarantee: With `agreed`, f + 1 members must sign each page alike, so no key is missing.
         """
-        wanted = as_bytes(prefix, "the prefix")
-        if at_least is not None:
-            check_number(at_least, "at_least")
-        if agreed.wants_agreement(guarantee, "current"):
-            return await agreed.items(self._client, "app", at_least, app=self.name, prefix=wanted)
-        height = await self._client._current_height() if at_least is None else at_least
-        return await read_keys(self._client, self.name, wanted, height)
+        wanted, least = as_bytes(prefix, "the prefix"), counted(at_least, "at_least")
+        if wants_agreement(guarantee, "current"):
+            entries, height, is_snapshot = await self._link.result(
+                _native.agreed_items(self._link.connection, "items", self.name, wanted, least or 0)
+            )
+            return Items(entries)._agreed(height, is_snapshot)
+        entries, lowest, highest = await self._link.result(_native.contract_keys(self._link.connection, self.name, wanted, least))
+        return Items(entries)._between(lowest, highest, (COMPLETENESS,))
 
     def watch(self, start: int | None = None, *, failed: bool = False) -> Calls:
         """Streams the contract's committed calls from the block at `start` on; by default, from the next new block.
@@ -128,16 +105,13 @@ class AsyncContract:
 
         failed: Also yield the calls that have failed, and so changed nothing.
         """
-        if start is not None:
-            check_number(start, "the first height")
-        return Calls(self._client, self.name, start, failed)
+        return Calls(self._link, self.name, counted(start, "the first height"), bool(failed))
 
     async def record(self) -> ContractRecord | None:
         """The contract's record, with a proof, and as recent as a `query`. `None` if the ledger has no such contract."""
-        (leaf,) = await self._leaves([application_key(self.name)])
-        return ContractRecord.from_leaf(self.name, leaf)
+        return await self._link.result(_native.contract(self._link.connection, self.name))
 
-    async def deploy(self, module: bytes | str | Path, changes: Sequence[LedgerChange] = ()) -> Outcome:
+    async def deploy(self, module: bytes | str | Path, changes: Sequence[LedgerChange] = ()) -> Committed:
         """Uploads a module or its file, and proposes it as this contract, or as its upgrade.
 
         The client must sign with an operator's key. `changes` follow in the same proposal, so that no
@@ -147,58 +121,51 @@ class AsyncContract:
         then: the client skips the parts that the ledger has.
         """
         wasm = Path(module).read_bytes() if isinstance(module, (str, Path)) else as_bytes(module, "the module")
-        parts = split(wasm, self._client._room(_MEMBERS))
-        encode_changes(changes)  # A mistake in them must not cost an upload.
-        old, different = await self.record(), list(dict.fromkeys(parts))
-        for part, stored in zip(different, await self._leaves(list(map(part_key, different))), strict=True):
-            if stored is None:
-                (await self._client.execute_payload(_MEMBERS, upload_payload(part))).committed()
-        deployment = DeployContract(self.name, Module.of(parts), None if old is None else old.module.hash)
-        return await self._client.propose([deployment, *changes])
-
-    def _payload(self, request: object) -> bytes:
-        payload = payload_of(request)
-        check_length(payload, "the request", self._client._room(self.name))
-        return payload
-
-    async def _leaves(self, keys: list[bytes]) -> list[bytes | None]:
-        height = max(await self._client._known_height(), self._client._own_height)
-        return await many_leaves(self._client, keys, height, _PARTS_AT_ONCE)
+        if not wasm.startswith(b"\0asm"):
+            raise InputError("the module is not binary WebAssembly, such as the file that `quorate contract build` writes")
+        call = _native.deploy(self._link.connection, self.name, wasm, checked(changes))
+        return (await self._client._outcome(call)).committed()
 
 
 @documented_like(AsyncContract)
 class Contract:
     """A handle for the contract `name`. Create it with `Client.contract`."""
 
-    def __init__(self, contract: AsyncContract, loop: _Loop) -> None:
-        self._contract, self._loop, self.name = contract, loop, contract.name
+    def __init__(self, contract: AsyncContract) -> None:
+        self._contract, self.name = contract, contract.name
 
-    def call(self, request: object, timeout: float | None = None) -> Outcome:
+    def call(self, request: object, timeout: float | None = None) -> Committed:
         """See `AsyncContract.call`."""
-        return self._loop.run(self._contract.call(request, timeout))
+        return run(self._contract.call(request, timeout))
+
+    def attempt(self, request: object, timeout: float | None = None) -> Outcome:
+        """See `AsyncContract.attempt`."""
+        return run(self._contract.attempt(request, timeout))
 
     def query(self, request: object, *, at_least: int | None = None, guarantee: ListGuarantee = "local") -> QueryAnswer:
         """See `AsyncContract.query`."""
-        return self._loop.run(self._contract.query(request, at_least=at_least, guarantee=guarantee))
+        return run(self._contract.query(request, at_least=at_least, guarantee=guarantee))
 
     def get(self, key: str | bytes, *, at_least: int | None = None) -> bytes | None:
         """See `AsyncContract.get`."""
-        return self._loop.run(self._contract.get(key, at_least=at_least))
+        return run(self._contract.get(key, at_least=at_least))
+
+    def prove(self, key: str | bytes) -> StateProof:
+        """See `AsyncContract.prove`."""
+        return run(self._contract.prove(key))
 
     def keys(self, prefix: str | bytes = b"", *, at_least: int | None = None, guarantee: KeysGuarantee = "current") -> Items:
         """See `AsyncContract.keys`."""
-        return self._loop.run(self._contract.keys(prefix, at_least=at_least, guarantee=guarantee))
+        return run(self._contract.keys(prefix, at_least=at_least, guarantee=guarantee))
 
     def watch(self, start: int | None = None, *, failed: bool = False) -> StreamIterator[Call]:
         """See `AsyncContract.watch`."""
-        calls = self._contract.watch(start, failed=failed)
-        self._loop.run(calls.begin())
-        return self._loop.iterate(calls, calls._found)
+        return StreamIterator(run(self._contract.watch(start, failed=failed).begin()))
 
     def record(self) -> ContractRecord | None:
         """See `AsyncContract.record`."""
-        return self._loop.run(self._contract.record())
+        return run(self._contract.record())
 
-    def deploy(self, module: bytes | str | Path, changes: Sequence[LedgerChange] = ()) -> Outcome:
+    def deploy(self, module: bytes | str | Path, changes: Sequence[LedgerChange] = ()) -> Committed:
         """See `AsyncContract.deploy`."""
-        return self._loop.run(self._contract.deploy(module, changes))
+        return run(self._contract.deploy(module, changes))

@@ -1,24 +1,14 @@
-"""Shapes what `help` shows of the two clients."""
+"""Gives the blocking classes the docstrings of those for asyncio."""
 
 from __future__ import annotations
 
 import inspect
 import re
-from abc import ABCMeta
 from collections.abc import Callable
 from typing import TypeVar
 
-# The methods that serve other modules of this package. Programs may call them, so they keep their names.
-_INTERNAL = frozenset(("ask_local", "checked_block", "expiring", "honest_first", "newest", "observe_ledger_time", "others_have"))
 _REFERENCE = re.compile(r"See `Async\w+\.(\w+)`\.")
 _Class = TypeVar("_Class", bound=type)
-
-
-class HidesInternals(ABCMeta):
-    """Leaves a client's internal methods out of `help`."""
-
-    def __dir__(cls) -> list[str]:
-        return [name for name in super().__dir__() if name not in _INTERNAL]
 
 
 def documented_like(source: type) -> Callable[[_Class], _Class]:

@@ -1,40 +1,23 @@
-"""Ed25519 keys, key files, and the text form of public keys."""
+"""Ed25519 keys: in a file, behind an SSH agent, or in a class of the program."""
 
 from __future__ import annotations
 
-import base64
-import re
-import shlex
-from collections.abc import Iterable, Sequence
-from functools import reduce
-from operator import xor
+import os
+import secrets
+import threading
+from collections import deque
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
-from nacl.exceptions import BadSignatureError
-from nacl.signing import SigningKey, VerifyKey
+from . import _native
+from .errors import BAD_KEY, InputError, QuorateError, SignerError
+from .files import read_text
 
-from . import zip215
-from .errors import QuorateError
-from .textfile import TextFileError, read_text
-
-_CHARSET = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
-_BECH32M = 0x2BC830A3
-_PREFIX = "qpk"
-# The text form of a key has 52 digits of 5 bits each, followed by the checksum. The key fills 256
-# of these 260 bits, and the last 4 bits are zero.
-_DIGITS, _PADDING_BITS, _CHECK_DIGITS = 52, 4, 6
-_PADDING = (1 << _PADDING_BITS) - 1
-_PREFIX_LETTERS = len(_PREFIX) + 1
-_KEY_TEXT = re.compile(f"{_PREFIX}1[{_CHARSET}]{{{_DIGITS + _CHECK_DIGITS}}}")
-_DIGIT_VALUES = {digit: value for value, digit in enumerate(_CHARSET)}
-_TO_BASE_32 = str.maketrans(_CHARSET, "0123456789abcdefghijklmnopqrstuv")
-_EXPANDED = [*(ord(letter) >> 5 for letter in _PREFIX), 0, *(ord(letter) & 31 for letter in _PREFIX)]
-# An Ed25519 private key in PKCS#8: length, version, algorithm, and the 32 bytes of the key. In
-# PKCS#8 version 2, the public key follows.
-_PKCS8 = re.compile(rb"\x30(.)\x02\x01[\x00\x01]\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20(.{32})", re.DOTALL)
-_ED25519 = b"\x06\x03\x2b\x65\x70"
-_LABEL = "PRIVATE KEY"
+# How long an agent's signature may take without a client, and the longest message that any agent signs.
+_DEFAULT_TIMEOUT_S, _DEFAULT_MAX_BYTES = 10.0, 10_000
+# How many messages the Rust client lets a signer work on at once.
+_AT_ONCE = 4
 
 
 class KeyFileError(QuorateError, ValueError):
@@ -43,123 +26,14 @@ class KeyFileError(QuorateError, ValueError):
     code = "Q0301"
 
 
-def _reduced(top: int) -> int:
-    """What one bech32m step XORs into the checksum when its five highest bits equal `top`."""
-    generators = enumerate((0x3B6A57B2, 0x26508E6D, 0x1EA119FA, 0x3D4233DD, 0x2A1462B3))
-    return reduce(xor, (generator for bit, generator in generators if top >> bit & 1), 0)
-
-
-# A lookup table speeds up the checksum, since a genesis can have thousands of keys.
-_REDUCED = [_reduced(top) for top in range(32)]
-
-
-def _polymod(values: Iterable[int]) -> int:
-    check = 1
-    for value in values:
-        check = (check & 0x1FFFFFF) << 5 ^ value ^ _REDUCED[check >> 25]
-    return check
-
-
 def public_key_to_text(key: bytes) -> str:
     """The text form of a public key: `qpk1…`, the bech32m encoding of its 32 bytes."""
-    number = int.from_bytes(key, "big") << _PADDING_BITS
-    data = [number >> 5 * place & 31 for place in range(_DIGITS - 1, -1, -1)]
-    check = _polymod([*_EXPANDED, *data, *bytes(_CHECK_DIGITS)]) ^ _BECH32M
-    checksum = [check >> 5 * place & 31 for place in range(_CHECK_DIGITS - 1, -1, -1)]
-    return f"{_PREFIX}1" + "".join(_CHARSET[value] for value in data + checksum)
-
-
-def _shown(text: str) -> str:
-    """Quotes only a name, or what is nearly a public key. Any other text may be a secret one."""
-    is_harmless = len(text) < 32 or re.fullmatch(r"(?is)\s*qpk1.{0,66}", text)
-    return repr(text) if is_harmless else f"a text of {len(text)} characters"
+    return _native.key_to_text(key)
 
 
 def public_key_from_text(text: str) -> bytes:
     """Reads a public key of the form `qpk1…`."""
-    lowered = text.lower() if text.isupper() else text
-    body = lowered.removeprefix(f"{_PREFIX}1")
-    if body == lowered or not _DIGIT_VALUES.keys() >= set(body):
-        raise KeyFileError(f"{_shown(text)} is not a public key of the form qpk1…")
-    digits = [_DIGIT_VALUES[digit] for digit in body]
-    if _polymod([*_EXPANDED, *digits]) != _BECH32M:
-        raise KeyFileError(f"{_shown(text)} has a typing error: the checksum does not match")
-    number = int(body[:-_CHECK_DIGITS].translate(_TO_BASE_32), 32)
-    if len(body) != _DIGITS + _CHECK_DIGITS or number & _PADDING:
-        raise KeyFileError(f"{_shown(text)} is not a public key of the form qpk1…")
-    return (number >> _PADDING_BITS).to_bytes(32, "big")
-
-
-def public_keys_from_texts(texts: Sequence[str]) -> list[bytes]:
-    """Does the same as `public_key_from_text` for many keys, and is much faster.
-
-    Instead of verifying each checksum, this function XORs all texts together and verifies once.
-    That works because the checksum is linear: the XOR of valid texts has a predictable checksum.
-    """
-    if all(map(_KEY_TEXT.fullmatch, texts)):
-        numbers = [int(text[_PREFIX_LETTERS:].translate(_TO_BASE_32), 32) for text in texts]
-        total = reduce(xor, numbers, 0)
-        digits = [total >> 5 * place & 31 for place in range(_DIGITS + _CHECK_DIGITS - 1, -1, -1)]
-        right = _BECH32M if len(texts) % 2 else _polymod([*_EXPANDED, *bytes(_DIGITS + _CHECK_DIGITS)])
-        padding = 5 * _CHECK_DIGITS
-        if _polymod([*_EXPANDED, *digits]) == right and not any(number >> padding & _PADDING for number in numbers):
-            return [(number >> padding + _PADDING_BITS).to_bytes(32, "big") for number in numbers]
-    return [public_key_from_text(text) for text in texts]
-
-
-def check_public_key(key: bytes) -> bool:
-    """Whether `key` is safe to use. Returns false for a weak key: a curve point that has small
-    order or is not canonically encoded. A signature under a weak key proves nothing, so no member
-    or client may use such a key.
-    """
-    return zip215.is_strong(key)
-
-
-def verify_strict(key: bytes, message: bytes, signature: bytes) -> bool:
-    """Verifies a member's signature under libsodium's strict Ed25519 validation rules."""
-    try:
-        VerifyKey(key).verify(message, signature)
-    except (BadSignatureError, ValueError):
-        return False
-    return True
-
-
-def verify_client(key: bytes, message: bytes, signature: bytes) -> bool:
-    """Verifies a client's signature under the Ed25519 validation rules of ZIP-215."""
-    return verify_strict(key, message, signature) or zip215.verify(key, message, signature)
-
-
-def _seed(text: str, name: str | Path) -> bytes:
-    """Returns the seed of the first private key in the PEM `text`, or raises `KeyFileError`."""
-    blocks = (block.partition("-----") for block in text.split("-----BEGIN ")[1:])
-    found = next(((label, rest) for label, _, rest in blocks if label.endswith(_LABEL)), None)
-    if found is None and re.search(r"^\s*agent:", text, re.MULTILINE):
-        raise KeyFileError(f"{name} holds no secret, but refers to the key of an agent: call `read_key` in place of `Key.read`")
-    if found is None:
-        raise KeyFileError(f"{name} is not a PKCS#8 PEM file of an Ed25519 private key")
-    label, rest = found
-    if label == f"ENCRYPTED {_LABEL}":
-        raise KeyFileError(f"{name} is encrypted: decrypt it first, openssl pkey -in {shlex.quote(str(name))} -out FILE")
-    if label != _LABEL:
-        raise KeyFileError(f"{name} has the format {label!r}, not PKCS#8")
-    digits, end, _ = rest.partition("-----END ")
-    try:
-        document = base64.b64decode("".join(digits.split()), validate=True)
-    except ValueError:
-        document = b""
-    if end and document.startswith(b"\x30") and _ED25519 not in document[:16]:
-        raise KeyFileError(f"the key in {name} is not an Ed25519 key")
-    match = _PKCS8.match(document)
-    if not end or match is None or len(document) != 2 + match[1][0]:
-        raise KeyFileError(f"the key file {name} is damaged")
-    return match[2]
-
-
-def key_file_text(path: str | Path) -> str:
-    try:
-        return read_text(path)
-    except TextFileError as error:
-        raise KeyFileError(f"{path}: {error}") from error
+    return _native.key_from_text(text)
 
 
 @runtime_checkable
@@ -181,33 +55,132 @@ class Key:
     """A private key that signs transactions."""
 
     def __init__(self, seed: bytes) -> None:
-        self._key = SigningKey(seed)
+        self._key = _native.Signer.from_seed(seed)
 
     @classmethod
     def generate(cls) -> Key:
         """Generates a random key."""
-        return cls(bytes(SigningKey.generate()))
+        return cls(secrets.token_bytes(32))
 
     @classmethod
-    def read(cls, path: str | Path) -> Key:
-        """Reads an unencrypted PKCS#8 PEM file, as written by `quorate key new` or OpenSSL.
+    def read(cls, path: str | Path, passphrase: str | None = None) -> Key:
+        """Reads a PKCS#8 PEM file, as written by `quorate key new` or OpenSSL.
 
-        Also accepts the file after an editor or mail program has changed its encoding or line
-        endings.
+        Also accepts the file after an editor or mail program has changed its encoding or line endings.
+
+        passphrase: That of an encrypted file; by default the first line of the file in QUORATE_PASSPHRASE_FILE.
         """
-        return cls._from_pem(key_file_text(path), path)
+        text = read_text(path, KeyFileError)
+        if _native.agent_in(text, str(path)):
+            raise KeyFileError(
+                f"{path} holds no secret, but refers to the key of an agent: call `read_key` in place of `Key.read`"
+            )
+        return cls._from_pem(text, path, passphrase)
 
     @classmethod
-    def _from_pem(cls, text: str, name: str | Path) -> Key:
-        return cls(_seed(text, name))
+    def _from_pem(cls, text: str, name: str | Path, passphrase: str | None = None) -> Key:
+        key = cls.__new__(cls)
+        key._key = _native.Signer.from_pem(text, str(name), passphrase_for(text, name, passphrase))
+        return key
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return self._from_pem, (self._key.to_pem(), ""), {name: value for name, value in vars(self).items() if name != "_key"}
 
     @property
     def public(self) -> bytes:
         """The 32 bytes of the public key."""
-        return bytes(self._key.verify_key)
+        return self._key.public()
 
     def sign(self, message: bytes) -> bytes:
-        return self._key.sign(message).signature
+        return self._key.sign(message)
 
     def __repr__(self) -> str:
         return f"Key({public_key_to_text(self.public)})"
+
+
+@dataclass(frozen=True, repr=False)
+class AgentKey:
+    """The key `public` of the SSH agent at the Unix socket `agent`.
+
+    A signature may take `timeout` seconds; by default as long as the client's call.
+    """
+
+    agent: Path
+    public: bytes
+    max_bytes: int = _DEFAULT_MAX_BYTES
+    timeout: float | None = None
+
+    @property
+    def name(self) -> str:
+        return f"the agent at {self.agent}"
+
+    def sign(self, message: bytes) -> bytes:
+        """Asks the agent, and verifies its signature."""
+        return self._signer(_DEFAULT_TIMEOUT_S).sign(message)
+
+    def _signer(self, timeout: float) -> _native.Signer:
+        return _native.Signer.of_agent(self.agent, self.public, self.max_bytes, timeout if self.timeout is None else self.timeout)
+
+    def __repr__(self) -> str:
+        return f"AgentKey({public_key_to_text(self.public)}, {str(self.agent)!r})"
+
+
+def passphrase_for(text: str, name: str | Path, given: str | None) -> str | None:
+    """The passphrase for a key file with this text."""
+    if given is not None or "ENCRYPTED PRIVATE KEY" not in text:
+        return given
+    if not (path := os.environ.get("QUORATE_PASSPHRASE_FILE")):
+        raise KeyFileError(f"{name} is encrypted: read it with passphrase=, or set QUORATE_PASSPHRASE_FILE")
+    return read_text(path, KeyFileError).partition("\n")[0]
+
+
+def read_key(path: str | Path, passphrase: str | None = None) -> Key | AgentKey:
+    """Reads any key file that `quorate key new` writes. This does not ask an agent. See `Key.read` for `passphrase`."""
+    text = read_text(path, KeyFileError)
+    if (reference := _native.agent_in(text, str(path))) is None:
+        return Key._from_pem(text, path, passphrase)
+    agent, public, max_bytes = reference
+    return AgentKey(Path(path).absolute().parent / agent, public, max_bytes)
+
+
+def signer_in(key: Signer | str | Path) -> Signer:
+    signer = read_key(key) if isinstance(key, (str, bytes, os.PathLike)) else key
+    if not isinstance(signer, Signer) or not isinstance(signer.public, bytes) or len(signer.public) != 32:
+        why = "the key must be a path, or have `public` (32 bytes) and `sign`, like a `Key`"
+        raise InputError(f"{why}; {type(key).__name__} does not")._coded(BAD_KEY)
+    return signer
+
+
+class Signing:
+    """The threads on which a signer of the program answers the Rust client. They end with that client."""
+
+    def __init__(self, signer: Signer, requests: _native.Requests) -> None:
+        self._signer, self._requests = signer, requests
+        # The latest exceptions, each with the text that the client got. Several calls may fail at once.
+        self._failures: deque[tuple[str, BaseException]] = deque(maxlen=16 * _AT_ONCE)
+        for _ in range(_AT_ONCE):
+            # A signer that hangs must not keep the process alive.
+            threading.Thread(target=self._serve, name="quorate-signer", daemon=True).start()
+
+    @classmethod
+    def start(cls, key: Signer, timeout: float) -> tuple[_native.Signer, Signing | None]:
+        if isinstance(key, Key) and type(key).sign is Key.sign:
+            return key._key, None
+        if type(key) is AgentKey and key.timeout is None:
+            return key._signer(timeout), None
+        most, name = getattr(key, "max_bytes", None) or None, str(getattr(key, "name", "the signer"))
+        signer, requests = _native.Signer.in_python(key.public, most, name)
+        return signer, cls(key, requests)
+
+    def _serve(self) -> None:
+        while (request := self._requests.next()) is not None:
+            try:
+                request.answer(self._signer.sign(request.message))
+            except BaseException as error:
+                self._failures.appendleft((why := str(error) or type(error).__name__, error))
+                request.fail(why)
+
+    def explain(self, error: SignerError) -> None:
+        """Makes the signer's own exception the cause of the client's error."""
+        if fitting := [failure for failure in self._failures.copy() if failure[0] in str(error)]:
+            error.__cause__ = max(fitting, key=lambda failure: len(failure[0]))[1]

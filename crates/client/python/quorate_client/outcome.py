@@ -1,49 +1,39 @@
 """The outcome of a transaction. All outcomes except `Refused` and `Unknown` are final and proven.
 
-Only `Committed` is truthy. So `if ledger.put_if_absent("owner", "alice"):` runs its body only if
-the transaction committed.
+A write raises `NotCommittedError` unless it took effect. `attempt` returns any outcome, of which only that of
+such a write is true in a condition.
 """
 
 from __future__ import annotations
 
-import dis
-import sys
 import textwrap
-import warnings
 from dataclasses import dataclass, field
-from types import FrameType
 from typing import Any, Literal, NoReturn, Self, Union
 
-from .checks import BUILT_IN, check_operations
-from .errors import InputError, QuorateError, advice, meaning, refusal
-from .expiry import Expiry
-from .grants import Need
-from .layout import LayoutError, u32
+from . import _native
+from .checks import BUILT_IN
+from .errors import QuorateError
 from .payloads import json_of
-from .receipt import Receipt, Verified
-from .transaction import (
-    FAIL_REASONS,
-    Acquire,
-    Cas,
-    Expire,
-    Get,
-    Guard,
-    Operation,
-    Output,
-    PutIfAbsent,
-    SignedTransaction,
-    Transaction,
-    operations,
-    outputs,
-)
+from .proofs import Expiry, Receipt, Verified
+from .transaction import FAIL_REASONS, Acquire, Cas, Guard, Operation, Output, PutIfAbsent, SignedTransaction, Transaction
 
 _KV, _MEMBERS = "kv", "members"
-_FAIL_CODES = {1: "Q0414", 2: "Q0412", 3: "Q0413", 4: "Q0415", 5: "Q0417", 6: "Q0418", 7: "Q0419"}
 # Advice for the failures of contracts, and of other applications that are not built in.
 _CALL_ADVICE = {"Q0414": "`applications` lists the ledger's applications and contracts", "Q0415": "see docs/reference/limits.md"}
+
+# The advice for other codes is that of `quorate explain`.
+_ADVICE = {
+    "Q0402": "sign with a registered key that is not frozen, removed or replaced: see `rights`",
+    "Q0406": "connect with a shorter `valid_for`",
+    "Q0409": "the client has begun a new session for later transactions",
+    "Q0410": "connect with `sessions=DIRECTORY`, so that all runs of a program share one; the ledger removes idle ones",
+    "Q0412": "read the new value and decide again",
+    "Q0413": "read the value, or use `put`",
+    "Q0415": "see 'Transactions' in docs/reference/limits.md",
+    "Q0418": "wait until the lease ends or is released",
+    "Q0419": "acquire it again, then repeat the work that depends on it",
+}
 _SUPERSEDED, _EXPIRED, _UNKNOWN = "Q0416", "Q0405", "Q0504"
-# The outputs of a transaction that lacks a right, or whose sender has exhausted its budget. For `kv`, both are an empty list.
-_NO_CALL, _NO_OUTPUTS = b"the sender's roles lack the right to call this application", u32(0)
 OVER_BUDGET = "the sender has exhausted its budget"
 # The output of a contract's call that needed more than the guaranteed fuel while a reserve was in debt.
 _BUSY = b"busy"
@@ -51,25 +41,31 @@ _BUSY = b"busy"
 _SHOWN_CHARS = 80
 # How much of an outcome's description appears in its `repr`.
 _BRIEF_CHARS = 300
-# The bytecode instructions that end a call or an `await`. If the next instruction is POP_TOP, the
-# program ignores the result.
-_ENDS_OF_CALLS = ("CALL", "CALL_KW", "CALL_FUNCTION_EX", "JUMP_BACKWARD_NO_INTERRUPT", "END_SEND")
 
 
-class IgnoredOutcomeWarning(RuntimeWarning):
-    """Warns that a transaction did not commit and that the program ignored this outcome."""
+def meaning(code: str) -> str:
+    """The explanation of an error code, followed by the code in parentheses."""
+    return f"{known[0]} ({code})" if (known := _native.meaning(code)) else code
+
+
+def advice(code: str) -> str:
+    return _ADVICE.get(code) or (known[1] if (known := _native.meaning(code)) else f"see quorate explain {code}")
+
+
+def refusal(output: bytes) -> str:
+    return f"the ledger refuses the change (Q0417): {_native.refusal(output[0] if output else 0)}"
 
 
 class NotCommittedError(QuorateError):
     """A transaction did not commit, or it is not known yet whether it did.
 
-    `outcome` holds the transaction's outcome, which is never `Committed`. `code` holds the error
-    code of that outcome.
+    `outcome` holds the transaction's outcome, and `code` its error code. The outcome is `Committed` only
+    for an approval that has a `refusal`.
     """
 
-    def __init__(self, outcome: Failed | Superseded | Expired | Rejected | Refused | Unknown) -> None:
+    def __init__(self, outcome: Outcome) -> None:
         super().__init__(outcome)
-        self.outcome, self.code = outcome, outcome.code
+        self.outcome, self.code = outcome, "Q0417" if isinstance(outcome, Committed) else outcome.code
 
     @property
     def may_still_commit(self) -> bool:
@@ -89,6 +85,8 @@ class NotCommittedError(QuorateError):
         return f"the transaction {self.outcome}; {todo}"
 
     def _advice(self) -> str:
+        if isinstance(self.outcome, Committed):
+            return "nothing has changed: mend the module, and propose it again"
         if isinstance(self.outcome, Failed) and self.outcome.busy:
             return "it is safe to make the call again"
         if isinstance(self.outcome, Failed) and self.outcome._transaction.app not in BUILT_IN:
@@ -107,22 +105,18 @@ class OverBudgetError(NotCommittedError):
     """The sender has exhausted its budget. If only gateways say so, `may_still_commit` is true."""
 
     def _advice(self) -> str:
-        return "wait until the usage has drained (see `rights_of`), or ask an operator for `quorate role budget`"
+        if isinstance(self.outcome, Refused) and self.outcome._has_no_budget:
+            return "ask an operator for a budget: `quorate role budget`"
+        return "wait until the usage has drained (see `rights_of`), or ask an operator for a larger budget: `quorate role budget`"
 
 
-def error_for(outcome: Failed | Superseded | Expired | Rejected | Refused | Unknown) -> NotCommittedError:
+def error_for(outcome: Outcome) -> NotCommittedError:
     """The most specific error for an outcome."""
     if isinstance(outcome, Failed) and outcome.missing_right:
         return MissingRightError(outcome)
     if isinstance(outcome, (Failed, Refused)) and outcome.over_budget:
         return OverBudgetError(outcome)
     return NotCommittedError(outcome)
-
-
-def _is_ignored(frame: FrameType) -> bool:
-    """Whether `frame` is discarding the result of a call, because the call is a statement by itself."""
-    before = [one.opname for one in dis.get_instructions(frame.f_code) if one.offset <= frame.f_lasti]
-    return before[-1:] == ["POP_TOP"] and before[-2:-1] != [] and before[-2] in _ENDS_OF_CALLS
 
 
 class _NotCommitted:
@@ -138,13 +132,6 @@ class _NotCommitted:
     def json(self) -> NoReturn:
         """Raises `NotCommittedError`, so that the text of a failure never passes for an answer."""
         self.committed()
-
-    def __del__(self) -> None:
-        # Python warns about a coroutine that is never awaited, but not about an ignored result. So
-        # this method warns if the program discards an outcome that is not `Committed`.
-        caller = sys._getframe().f_back  # None at the end of a thread
-        if caller is not None and not sys.is_finalizing() and _is_ignored(caller):
-            warnings.warn(f"the transaction {self}; call .committed() to get an exception", IgnoredOutcomeWarning, stacklevel=2)
 
 
 def _quoted(data: bytes) -> str:
@@ -186,12 +173,7 @@ class _Proven:
     @property
     def outputs(self) -> list[Output]:
         """The outputs of the operations; empty if the transaction was not for the application `kv`."""
-        if self._transaction.app != _KV:
-            return []
-        try:
-            return outputs(self.output)
-        except LayoutError:  # A failed transaction may have no output.
-            return []
+        return list(_native.outputs(self.output)) if self._transaction.app == _KV else []
 
     @property
     def refusal(self) -> str | None:
@@ -207,11 +189,13 @@ class _Proven:
 class Committed(_Proven):
     """The transaction committed: all of its operations took effect."""
 
-    def __bool__(self) -> Literal[True]:
-        return True
+    def __bool__(self) -> bool:
+        return self.refusal is None
 
     def committed(self) -> Self:
-        """Returns this outcome. On every other kind of outcome, `committed()` raises `NotCommittedError`."""
+        """Returns this outcome. Every other outcome, and one with a `refusal`, raises `NotCommittedError`."""
+        if self.refusal:
+            raise NotCommittedError(self)
         return self
 
     def json(self) -> Any:
@@ -247,26 +231,19 @@ class Failed(_NotCommitted, _Proven):
     @property
     def code(self) -> str:
         """The error code. `quorate explain CODE` explains it."""
-        return _FAIL_CODES[self.verified.result.reason]
+        return _native.fail_code(self.verified.result.reason)
 
     @property
     def operation(self) -> Operation | None:
         """The operation that failed, if the transaction was for the application `kv`."""
-        transaction = self._transaction
-        try:
-            return operations(transaction.payload)[self.verified.result.operation] if transaction.app == _KV else None
-        except (LayoutError, IndexError):
-            return None
+        transaction, index = self._transaction, self.verified.result.operation
+        found = _native.operations(transaction.payload) if transaction.app == _KV else ()
+        return found[index] if index < len(found) else None
 
     @property
     def missing_right(self) -> str | None:
         """The right that the sender's roles lack, such as `write the key "a"`. `None` after any other failure."""
-        app = self._transaction.app
-        if self.code != "Q0417" or self.output != (_NO_OUTPUTS if app == _KV else _NO_CALL):
-            return None
-        if app != _KV:
-            return f"call the application {app!r}"
-        return None if (operation := self.operation) is None else str(Need.of(operation))
+        return _native.denial(self._transaction, self.verified.result)[0]
 
     @property
     def over_budget(self) -> bool:
@@ -275,24 +252,12 @@ class Failed(_NotCommitted, _Proven):
         If the first operation is a `Get` or an `Expire`, it cannot show that: these may exceed a limit
         of their block, which has the same result.
         """
-        if self._transaction.app != _KV:
-            return self.code == "Q0415" and self.output == OVER_BUDGET.encode()
-        return self._may_be_over_budget() and not isinstance(self.operation, (Get, Expire))
+        return bool(_native.denial(self._transaction, self.verified.result)[1])
 
     @property
     def busy(self) -> bool:
         """Whether this call of a contract failed only because a reserve of fuel was in debt."""
         return self.code == "Q0415" and self.output == _BUSY
-
-    def _may_be_over_budget(self) -> bool:
-        """Whether `kv` failed with an exceeded limit, although the first operation keeps the fixed limits."""
-        if (self.code, self.verified.result.operation, self.output) != ("Q0415", 0, _NO_OUTPUTS):
-            return False
-        try:
-            check_operations([] if (operation := self.operation) is None else [operation])
-        except InputError:
-            return False
-        return True
 
     def __str__(self) -> str:
         why, operation, app = meaning(self.code), self.operation, self._transaction.app
@@ -301,7 +266,7 @@ class Failed(_NotCommitted, _Proven):
             why = f"{place}the sender's roles lack the right to {right} ({self.code})"
         elif self.over_budget:
             why = f"{OVER_BUDGET} ({self.code})"
-        elif operation is not None and self._may_be_over_budget():
+        elif _native.denial(self._transaction, self.verified.result)[1] is None:
             why = f"{why}, or {OVER_BUDGET}"
         elif self.code == "Q0412" and isinstance(operation, Cas):
             why = f"the key {_quoted(operation.key)} has another value than expected ({self.code})"
@@ -376,7 +341,7 @@ class Refused(_NotCommitted):
 
     A refusal is only a hint, not a proof: the transaction may still be executed later. `why` adds
     what the client has found out about the cause, and may be empty. `over_budget` is true if the
-    gateways refuse because the sender has exhausted its budget.
+    gateways refuse because the sender has exhausted its budget, or has none.
     """
 
     txid: bytes
@@ -386,8 +351,13 @@ class Refused(_NotCommitted):
     over_budget: bool = field(default=False, kw_only=True)
     unproven: list[str] = field(default_factory=lambda: ["code", "over_budget"], compare=False, kw_only=True)
 
+    @property
+    def _has_no_budget(self) -> bool:
+        return self.over_budget and self.code == "Q0415"
+
     def __str__(self) -> str:
-        reason = f"{OVER_BUDGET} ({self.code})" if self.over_budget else meaning(self.code)
+        budget = "the sender may not write, because its budget is zero" if self._has_no_budget else OVER_BUDGET
+        reason = f"{budget} ({self.code})" if self.over_budget else meaning(self.code)
         return f"was refused: {reason}, according to {', '.join(self.gateways)}{self.why and ': '}{self.why}"
 
 

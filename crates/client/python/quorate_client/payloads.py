@@ -6,8 +6,7 @@ import json
 from typing import Any
 
 from .checks import as_bytes
-from .errors import InputError
-from .layout import LayoutError
+from .errors import InputError, LayoutError
 
 
 def payload_of(request: object) -> bytes:
@@ -17,10 +16,7 @@ def payload_of(request: object) -> bytes:
             request = json.dumps(request, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
         except (TypeError, ValueError, RecursionError) as error:
             raise InputError(f"the request cannot be written as JSON: {error}") from error
-    payload = as_bytes(request, "the request") if isinstance(request, str) else bytes(request)
-    if payload.startswith(b"\0"):
-        raise InputError("the request to a contract must not begin with a zero byte")
-    return payload
+    return as_bytes(request, "the request") if isinstance(request, str) else bytes(request)
 
 
 def json_of(output: bytes) -> Any:

@@ -2,24 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from . import boxes, disclosure
-from .checks import as_bytes, check_number, key_bytes, topic_bytes
-from .disclosure import Disclosure
+from . import _native
+from .checks import as_bytes, counted, key_bytes, position, topic_bytes
 from .errors import BAD_INPUT, InputError
-from .gateway import Gateway
 from .keys import Signer, public_key_from_text
-from .layout import digest
-from .outcome import Outcome
+from .proofs import Disclosure, Receipt
 from .reader_keys import Reader, ReaderKey
-from .readers import ReaderCache, publish
-from .receipt import Receipt
 from .registry import Registry, _public
-from .sealed import Context, Kind, Opened, SealedError, Stored, ledger_ids
-from .trust import Trust
+from .sealed import Opened, SealedError, ledger_ids
 
 
 class Detached(NamedTuple):
@@ -29,11 +22,12 @@ class Detached(NamedTuple):
     box: bytes
 
 
-def _place(key: str | bytes | None, topic: str | bytes | None) -> tuple[Kind, bytes]:
+def _place(key: str | bytes | None, topic: str | bytes | None) -> tuple[bool, bytes]:
+    """Whether the place of a value is a topic, and its name."""
     if key is not None and topic is None:
-        return "key", key_bytes(key)
+        return False, key_bytes(key)
     if topic is not None and key is None:
-        return "topic", topic_bytes(topic)
+        return True, topic_bytes(topic)
     raise InputError("name the place of a sealed value by either key= or topic=")._coded(BAD_INPUT)
 
 
@@ -43,12 +37,14 @@ def _client_key(key: Signer | bytes | str) -> bytes:
     return public_key_from_text(key) if isinstance(key, str) else _public(key)
 
 
+def _stored(stored: bytes | None) -> bytes:
+    if stored is None:
+        raise SealedError("there is no value to open")
+    return as_bytes(stored, "the stored value")
+
+
 class Sealing(Registry):
     """The methods of `AsyncClient` that seal, open and disclose values."""
-
-    def __init__(self, gateways: list[Gateway], trust: Trust) -> None:
-        super().__init__(gateways, trust)
-        self._readers = ReaderCache()
 
     async def publish_reader(self, reader: Reader) -> None:
         """Publishes a `ReaderKey`'s `public`, so that writers can name this client as a reader.
@@ -58,11 +54,7 @@ class Sealing(Registry):
         """
         if not isinstance(reader, Reader):
             raise InputError(f"publish the `public` of a ReaderKey, not {type(reader).__name__}")._coded(BAD_INPUT)
-        try:
-            await publish(self, reader)
-        finally:
-            # A lookup that is under way fills the old cache.
-            self._readers = ReaderCache()
+        await self._link.result(_native.publish_reader(self._link.connection, reader.key))
 
     async def reader(self, client_key: Signer | bytes | str) -> Reader:
         """The reader key that a client has published, given any of the client's public keys.
@@ -70,7 +62,7 @@ class Sealing(Registry):
         The read is proven and linearizable, so it needs a quorum. Its result is kept for at most a minute.
         Raises `SealedError` if the client has no valid reader key, or may not send transactions.
         """
-        return await self._readers.reader(self, _client_key(client_key))
+        return await self._link.result(_native.reader(self._link.connection, _client_key(client_key)))
 
     async def seal(
         self,
@@ -98,27 +90,58 @@ class Sealing(Registry):
         return await self._seal(value, _place(key, topic), readers, is_detached=True)
 
     async def _seal(
-        self, value: str | bytes, place: tuple[Kind, bytes], readers: Iterable[Reader | Signer | bytes | str], is_detached: bool
+        self, value: str | bytes, place: tuple[bool, bytes], readers: Iterable[Reader | Signer | bytes | str], is_detached: bool
     ) -> Detached:
-        own, plain = self._own_key(), as_bytes(value, "the value")
-        context = Context(self._trust.ledger, *place, own.public)
-        commitment, box = boxes.make(context, plain, await self._distinct(readers))
-        box_hash = digest(box)
-        signature = await own.sign_async(context.signed_bytes(commitment, box_hash, is_detached), self.timeout)
-        return Detached(Stored(own.public, commitment, box_hash, signature, b"" if is_detached else box).encode(), box)
-
-    async def _distinct(self, readers: Iterable[Reader | Signer | bytes | str]) -> set[Reader]:
         if isinstance(readers, (str, bytes)) or not isinstance(readers, Iterable):
             raise InputError(f"the readers must be a list, not {type(readers).__name__}")._coded(BAD_INPUT)
-        named = dict.fromkeys(one if isinstance(one, Reader) else _client_key(one) for one in readers)
-        distinct = {one for one in named if isinstance(one, Reader)}
-        for found in await asyncio.gather(*(self.reader(one) for one in named if isinstance(one, bytes)), return_exceptions=True):
-            if isinstance(found, BaseException):
-                raise found
-            distinct.add(found)
-        return distinct
+        named = [one if isinstance(one, Reader) else _client_key(one) for one in readers]
+        return Detached(
+            *await self._link.result(_native.seal(self._link.connection, as_bytes(value, "the value"), place, named, is_detached))
+        )
+
+    def _opening(self, keys: Iterable[ReaderKey], box: bytes | None, sealed_on: Iterable[bytes | str]) -> _native.Opening:
+        given = list(keys) if isinstance(keys, Iterable) else [None]
+        if not all(isinstance(one, ReaderKey) for one in given):
+            raise InputError("the keys must be a list, and each a ReaderKey")._coded(BAD_INPUT)
+        boxed = None if box is None else as_bytes(box, "the box")
+        return [one._key for one in given if one], boxed, ledger_ids(sealed_on), self.trust.ledger
+
+    async def open(
+        self, key: str | bytes, keys: Iterable[ReaderKey], *, box: bytes | None = None, sealed_on: Iterable[bytes | str] = ()
+    ) -> Opened | None:
+        """Reads a key like `get_current`, checks the author of its sealed value, and opens it with any of `keys`.
+
+        Returns `None` if the key is absent. Raises `SealedError` if the value is plain, damaged, or sealed for
+        another place or other readers, and if its author could not send transactions when it was written.
+
+        box: The box of a detached value. Other values ignore it.
+        sealed_on: The ids of further ledgers on which the value may have been sealed, as before a reopening.
+        """
+        return await self._link.result(_native.open(self._link.connection, key_bytes(key), self._opening(keys, box, sealed_on)))
 
     def unseal(
+        self,
+        stored: bytes | None,
+        keys: Iterable[ReaderKey],
+        *,
+        key: str | bytes | None = None,
+        topic: str | bytes | None = None,
+        index: int | None = None,
+        box: bytes | None = None,
+        sealed_on: Iterable[bytes | str] = (),
+    ) -> Opened:
+        """Like `open`, for what you have read from `key` or `topic`. Raises `SealedError` for `None` too.
+
+        This blocks while the gateways prove the author's rights, also in an `AsyncClient`.
+
+        index: The `place` of an entry. It saves a search if the author has lost its rights since.
+        """
+        place, opening = _place(key, topic), self._opening(keys, box, sealed_on)
+        return self._link.block(
+            _native.unseal(self._link.connection, _stored(stored), place, counted(index, "the index"), opening)
+        )
+
+    def unseal_unchecked(
         self,
         stored: bytes | None,
         keys: Iterable[ReaderKey],
@@ -128,19 +151,8 @@ class Sealing(Registry):
         box: bytes | None = None,
         sealed_on: Iterable[bytes | str] = (),
     ) -> Opened:
-        """Opens what you have read from `key` or `topic`, with any of `keys`. This asks no gateway.
-
-        Raises `SealedError` if the value is absent, plain, damaged, or sealed for another place or other readers.
-
-        box: The box of a detached value. Other values ignore it.
-        sealed_on: The ids of further ledgers on which the value may have been sealed, as before a reopening.
-        """
-        place, ledgers = _place(key, topic), ledger_ids(self._trust.ledger, sealed_on)
-        if stored is None:
-            raise SealedError("there is no value to open")
-        found = Stored.decode(as_bytes(stored, "the stored value"))
-        _, value = boxes.contents(found, found.verify(ledgers, *place), keys, box)
-        return Opened(value, found.author, found.commitment)
+        """Like `unseal`, but asks no gateway. So it also opens what a revoked key has sealed."""
+        return _native.unseal_unchecked(_stored(stored), _place(key, topic), self._opening(keys, box, sealed_on))
 
     def disclose(
         self,
@@ -148,22 +160,21 @@ class Sealing(Registry):
         keys: Iterable[ReaderKey],
         operation: int | None = None,
         *,
+        whole_transaction: bool = False,
         box: bytes | None = None,
         sealed_on: Iterable[bytes | str] = (),
     ) -> Disclosure:
-        """Makes a proof of the sealed value that a transaction wrote, or read by a get. This asks no gateway.
+        """Makes a proof of the sealed value that a transaction wrote, or read by a get.
 
         Raises `ProofError` if the receipt proves no such value, and otherwise the errors of `unseal`.
+        Like `unseal`, it checks the author.
 
         operation: The index of the operation, if several have sealed values.
+        whole_transaction: Allows a transaction with further operations. The proof shows their names and values.
         """
         if not isinstance(receipt, Receipt):
             raise InputError(f"disclose needs the `receipt` of an outcome, not {type(receipt).__name__}")._coded(BAD_INPUT)
-        if operation is not None:
-            check_number(operation, "the index of the operation")
-        return disclosure.disclose(self._trust, receipt, keys, operation, box, ledger_ids(self._trust.ledger, sealed_on))
+        index, opening = position(operation, "the index of the operation"), self._opening(keys, box, sealed_on)
+        return self._link.block(_native.disclose(self._link.connection, receipt, index, bool(whole_transaction), opening))
 
     # A stub, which the subclass `AsyncClient` overrides.
-
-    async def put(self, key: str | bytes, value: str | bytes) -> Outcome:
-        raise NotImplementedError

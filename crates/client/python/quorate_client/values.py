@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Literal
 
-from .layout import Reader
 from .unproven import Reported
 
 # How far the result of a read can be trusted. A `local` value is only one node's claim. A `proven`
@@ -51,14 +50,3 @@ class ProvenValue:
     silent_ms: int
     guarantee: Literal["proven", "current"] = "proven"
     unproven: list[str] = field(default_factory=lambda: ["silent_ms"], compare=False, kw_only=True)
-
-
-def stored(leaf: bytes, time_ms: int) -> tuple[bytes | None, int | None]:
-    """Decodes a key's state leaf. Returns the value and the height of the block that set it, or
-    `(None, None)` if the key has expired by `time_ms`.
-    """
-    reader = Reader(leaf)
-    written, _, value = reader.number(8), reader.number(4), reader.long()
-    expires = None if reader.is_at_end() else reader.number(8)
-    reader.end()
-    return (None, None) if expires is not None and time_ms >= expires else (value, written)

@@ -1,189 +1,210 @@
-"""The rules of a writer: which writes share a transaction, and what its outcome means for each.
-
-Nothing here waits or sends. `quorate_client.joining` does that.
-"""
+"""The writes that a writer has taken, and the thread that delivers their results."""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from operator import attrgetter
+import asyncio
+import atexit
+import itertools
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, Protocol
+from weakref import WeakSet
 
-from .checks import _MAX_OPERATIONS
-from .layout import u32
-from .outcome import Committed, Failed, Outcome, Refused, Unknown
-from .transaction import Appended, Done, SignedTransaction
-from .written import NotSentError, Obstacle, Subject, WriteError, Written, write_error
+from . import _native, waiting
+from .errors import BAD_KEY, ClientError, InputError
+from .link import Link
+from .outcome import Committed, Unknown, error_for
+from .written import Failures, NotSentError, Obstacle, Subject, WriteError, Written, write_error
 
-MAX_IN_FLIGHT = 4
-# While a transaction is in flight, another one leaves only with this many operations or bytes.
-# Smaller ones would cost more in signatures and receipts than they save in waiting.
-_ENOUGH_OPERATIONS, _ENOUGH_BYTES = 64, 32 * 1_024
-
-
-@dataclass(eq=False, slots=True)
-class Write:
-    """One call of a writer. `data` holds its encoded operations, and `deliver` takes its result."""
-
-    subject: Subject
-    data: bytes
-    operations: int
-    deliver: Callable[[int, Written | WriteError], None]
-    # The place of the call in the order of all calls.
-    number: int = 0
-
-
-@dataclass(eq=False)
-class Run:
-    """The writes of one transaction. `signed` is set before the transaction is sent."""
-
-    writes: list[Write]
-    signed: SignedTransaction | None = None
-
-    def payload(self) -> bytes:
-        return u32(sum(write.operations for write in self.writes)) + b"".join(write.data for write in self.writes)
+# The queue is full once this many writes, or bytes of them, wait for their results.
+_MAX_WRITES, _MAX_BYTES = 8_192, 8 << 20
+# How long the transactions in flight may take after Ctrl-C.
+_LAST_WAIT_S = 2.0
+# A wait without a limit cannot be interrupted on Windows.
+_LONGEST_WAIT_S = 0.1
+_GO_ON = "find the outcome of the failed write, and then make a new writer"
+_LOST = Unknown(b"", "the client was closed while the transaction was in flight")
+_queues: WeakSet[WriteQueue] = WeakSet()
 
 
-@dataclass(eq=False)
-class Doubt:
-    """A transaction without a final outcome. It could still commit, after a later write to one of its keys."""
+class Handle(Protocol):
+    def _deliver(self, number: int, result: Written | WriteError) -> list[asyncio.Future[None]]:
+        """Returns the futures that wait for this write."""
 
-    signed: SignedTransaction
-    is_refused: bool
+
+def is_interrupt(error: object) -> bool:
+    return isinstance(error, (KeyboardInterrupt, asyncio.CancelledError))
 
 
 class WriteQueue:
-    """The writes that have no result yet. `room` is how many bytes of operations fit into a transaction."""
-
-    def __init__(self, room: int, stop_on_failure: bool) -> None:
-        self._room, self._stop_on_failure = room, stop_on_failure
-        # Always in the order of the calls.
-        self._waiting: deque[Write] = deque()
-        self._flying: set[Run] = set()
-        self._touched: set[Subject] = set()
-        self._most_operations = _MAX_OPERATIONS
-        self.doubts: list[Doubt] = []
-        # No write with a number above `_stops_after` is sent, because of `obstacle`.
-        self.obstacle: Obstacle | None = None
-        self._stops_after = 0
-        self.finished = self.finished_bytes = 0
+    def __init__(self, link: Link, stop_on_failure: bool) -> None:
+        if link.key is None:
+            why = "no key was given to sign with; create the client with key=, the path of a key file, or set QUORATE_KEY"
+            raise ClientError(why)._coded(BAD_KEY)
+        self.link, self.failures, self._stops = link, Failures(), stop_on_failure
+        self.native = _native.Writer(link.connected_now(), bool(stop_on_failure))
+        self._process, self._numbers = os.getpid(), itertools.count()
+        # By their numbers: the handle, the key or topic, whether it is a topic, and the size.
+        self._pending: dict[int, tuple[Handle, bytes, bool, int]] = {}
+        self._bytes, self._is_open = 0, True
+        self._stopped_by: Exception | None = None
+        self._lock = threading.Lock()
+        self._changed = threading.Condition(self._lock)
+        self._waiting: list[asyncio.Future[None]] = []
+        threading.Thread(target=self._serve, name="quorate-writer", daemon=True).start()
+        _queues.add(self)
 
     @property
-    def has_waiting(self) -> bool:
-        return bool(self._waiting)
+    def is_inherited(self) -> bool:
+        return self._process != os.getpid()
 
-    def has_finished(self, count: int) -> bool:
-        """Whether all writes with a number below `count` have their result."""
-        firsts = [run.writes[0] for run in self._flying] + ([self._waiting[0]] if self._waiting else [])
-        return all(write.number >= count for write in firsts)
+    @property
+    def is_busy(self) -> bool:
+        return bool(self._pending) and not self.is_inherited
 
-    def add(self, write: Write) -> None:
-        self._waiting.append(write)
-        self._drop_stopped()
+    @property
+    def is_full(self) -> bool:
+        return len(self._pending) >= _MAX_WRITES or self._bytes >= _MAX_BYTES
 
-    def next_run(self) -> Run | None:
-        """Takes the writes of the next transaction, if one may leave."""
-        if self.doubts or len(self._flying) >= MAX_IN_FLIGHT:
-            return None
-        writes: list[Write] = []
-        operations = size = 0
-        is_full = False
-        for write in self._waiting:
-            # The ledger may execute transactions in flight in any order.
-            if write.subject in self._touched:
-                break
-            if writes:
-                is_full = operations + write.operations > self._most_operations or size + len(write.data) > self._room
-                if is_full:
-                    break
-            writes.append(write)
-            operations, size = operations + write.operations, size + len(write.data)
-        if not writes or (self._flying and not is_full and operations < _ENOUGH_OPERATIONS and size < _ENOUGH_BYTES):
-            return None
-        for _ in writes:
-            self._touched.add(self._waiting.popleft().subject)
-        self._flying.add(run := Run(writes))
-        return run
+    def check_open(self) -> None:
+        if self.is_inherited:
+            raise ClientError("this writer belongs to the process that has forked this one: make a new writer")
+        if not self._is_open:
+            raise ClientError("the writer was closed")
 
-    def conclude(self, run: Run, outcome: Outcome | Obstacle) -> None:
-        """Takes the outcome of a transaction, or the reason why it was never signed."""
-        self._flying.remove(run)
-        self._touched.difference_update(write.subject for write in run.writes)
-        if isinstance(outcome, Obstacle):
-            self._give_up(run.writes, outcome)
-        elif isinstance(outcome, Committed):
-            self._commit(run.writes, outcome)
-        elif isinstance(outcome, Failed) and (culprit := _culprit(run.writes, outcome)):
-            self._retry_without(culprit, run.writes, outcome)
-        else:
-            if isinstance(outcome, (Unknown, Refused)):
-                assert run.signed is not None
-                self.doubts.append(Doubt(run.signed, isinstance(outcome, Refused)))
-            for write in run.writes:
-                self._finish(write, write_error(write.subject, outcome))
-        self._drop_stopped()
+    def stop(self, error: Exception) -> None:
+        if self._stops and self._stopped_by is None:
+            self._stopped_by = error
 
-    def give_up_waiting(self, obstacle: Obstacle) -> None:
-        """Fails the writes that wait. Later ones get their own chance."""
-        writes, self._waiting = self._waiting, deque()
-        self._give_up(writes, obstacle)
+    def hand_over(
+        self, handle: Handle, write: Callable[[int, bytes, bytes], None], name: bytes, value: bytes, is_topic: bool
+    ) -> None:
+        self.check_open()
+        if self._stopped_by is not None:
+            raise NotSentError(Subject(name, is_topic), Obstacle("an earlier write has failed", _GO_ON, self._stopped_by))
+        with self._lock:
+            # Another thread may have begun to close the writer, and would not wait for this write.
+            self.check_open()
+            number = next(self._numbers)
+            try:
+                write(number, name, value)
+            except InputError as error:
+                self.stop(error)
+                raise
+            self._pending[number] = handle, name, is_topic, (size := len(name) + len(value))
+            self._bytes += size
 
-    def stop(self, obstacle: Obstacle) -> None:
-        """Sends no further transaction."""
-        self.obstacle, self._stops_after = obstacle, -1
-        self.give_up_waiting(obstacle)
+    def _serve(self) -> None:
+        waiting.THREAD.runs_callbacks = True
+        try:
+            while fates := waiting.block(self.native.results()):
+                for fate in fates:
+                    self._deliver(*fate)
+        except ClientError:
+            self._is_open = False
+            self._deliver(True, None, [(number, None, None, 0) for number in list(self._pending)])
 
-    def _commit(self, writes: list[Write], outcome: Committed) -> None:
-        self._most_operations = min(2 * self._most_operations, _MAX_OPERATIONS)
-        outputs, height, position = outcome.outputs, outcome.height, 0
-        for write in writes:
-            output = outputs[position] if position < len(outputs) else None
-            index = output.index if isinstance(output, Appended) else None
-            existed = output.existed if isinstance(output, Done) else None
-            self._finish(write, Written(height, index, existed, position, outcome))
-            position += write.operations
+    def _deliver(self, is_sent: bool, fate: Any, writes: Any) -> None:
+        with self._lock:
+            # Ctrl-C may have come between handing a write over and noting it.
+            found = [(write, entry) for write in writes if (entry := self._pending.get(write[0]))]
+        futures, height = [], fate.height if isinstance(fate, Committed) else 0
+        for (number, index, existed, position), (handle, name, is_topic, _) in found:
+            if height:
+                futures += handle._deliver(number, Written(height, index, existed, position, fate))
+            else:
+                self.stop(error := self._error(Subject(name, is_topic), is_sent, fate))
+                futures += handle._deliver(number, error)
+        with self._lock:
+            self._bytes -= sum(self._pending.pop(write[0])[3] for write, _ in found)
+            futures, self._waiting = futures + self._waiting, []
+            self._changed.notify_all()
+        waiting.wake(futures)
 
-    def _retry_without(self, culprit: Write, writes: list[Write], outcome: Failed) -> None:
-        # If every write fails, transactions of the same length would send n writes n times.
-        self._most_operations = max(sum(write.operations for write in writes) // 2, 1)
-        again = [write for write in writes if write is not culprit]
-        self._finish(culprit, write_error(culprit.subject, outcome))
-        # Writes of another failed transaction may have returned first.
-        while self._waiting and self._waiting[0].number < writes[-1].number:
-            again.append(self._waiting.popleft())
-        self._waiting.extendleft(sorted(again, key=attrgetter("number"), reverse=True))
+    def _error(self, subject: Subject, is_sent: bool, fate: Any) -> WriteError:
+        if is_sent:
+            return write_error(subject, _LOST if fate is None else fate)
+        if fate is None:
+            return NotSentError(subject, Obstacle("the writer was interrupted", "write it again"))
+        if self._stopped_by is not None:
+            return NotSentError(subject, Obstacle("an earlier write has failed", _GO_ON, self._stopped_by))
+        if isinstance(fate, Exception):
+            self.link._explain(fate)
+            return NotSentError(subject, Obstacle("the client has failed", "write it again", fate))
+        return NotSentError(
+            subject, Obstacle("an earlier transaction could still overtake it", "write it again", error_for(fate))
+        )
 
-    def _give_up(self, writes: Iterable[Write], obstacle: Obstacle) -> None:
-        for write in writes:
-            self._finish(write, NotSentError(write.subject, obstacle))
+    async def until(self, holds: Callable[[], bool], blocks: bool, seconds: float = float("inf")) -> None:
+        end = time.monotonic() + seconds
+        while not holds() and (left := end - time.monotonic()) > 0:
+            if blocks:
+                waiting.check_may_wait()
+                with self._changed:
+                    self._changed.wait_for(holds, min(left, _LONGEST_WAIT_S))
+                continue
+            with self._lock:
+                if holds():
+                    return
+                self._waiting.append(future := asyncio.get_running_loop().create_future())
+            await asyncio.wait([future], timeout=None if seconds == float("inf") else left)
 
-    def _drop_stopped(self) -> None:
-        if self.obstacle is not None:
-            later = []
-            while self._waiting and self._waiting[-1].number > self._stops_after:
-                later.append(self._waiting.pop())
-            self._give_up(reversed(later), self.obstacle)
+    async def flush(self, blocks: bool) -> None:
+        """Waits for the results of all earlier writes."""
+        if self.is_inherited:
+            self.check_open()
+        earlier = list(self._pending)
 
-    def _finish(self, write: Write, result: Written | WriteError) -> None:
-        if self._stop_on_failure and isinstance(result, WriteError) and (not self.obstacle or write.number < self._stops_after):
-            self.obstacle, self._stops_after = stopped_by(result), write.number
-        write.deliver(write.number, result)
-        self.finished += 1
-        self.finished_bytes += len(write.data)
+        def is_done() -> bool:
+            while earlier and earlier[-1] not in self._pending:
+                earlier.pop()
+            return not earlier
+
+        await self.until(is_done, blocks)
+
+    def end(self) -> None:
+        """Takes no more writes. The thread ends once it has delivered all results."""
+        if not self.is_inherited:
+            self._is_open = False
+            self.native.end()
+
+    async def close(self, error: BaseException | None, blocks: bool) -> None:
+        """Finishes the writes, and tells of failures that the program has not seen. `error` is on its way."""
+        if self.is_inherited:
+            return
+        with self._lock:
+            self._is_open = False
+        try:
+            if is_interrupt(error):
+                self.native.give_up()
+            await self.until(lambda: not self._pending, blocks, _LAST_WAIT_S if is_interrupt(error) else float("inf"))
+        except BaseException as interrupt:
+            if is_interrupt(interrupt):
+                self.native.give_up()
+            error = interrupt
+            raise
+        finally:
+            self.end()
+            if error is not None and not isinstance(error, SystemExit):
+                self.failures.warn(error, len(self._pending))
+        if error is None or isinstance(error, SystemExit):
+            self.failures.raise_unreported()
 
 
-def stopped_by(error: BaseException) -> Obstacle:
-    return Obstacle("the writer has stopped at an earlier failure", "deal with that, then go on with a new writer", error)
+def queues_of(link: Link) -> list[WriteQueue]:
+    return [queue for queue in list(_queues) if queue.link is link and not queue.is_inherited]
 
 
-def _culprit(writes: list[Write], outcome: Failed) -> Write | None:
-    """The write for which the ledger failed a transaction, or `None` if it failed the payload as a whole."""
-    if outcome.reason == "malformed" or outcome.over_budget:
-        return None
-    end = 0
-    for write in writes:
-        end += write.operations
-        if outcome.verified.result.operation < end:
-            return write
-    return None
+@atexit.register
+def _finish_at_exit() -> None:
+    """Finishes the writers that a program has left open. Their writes would die with the process."""
+    last = getattr(sys, "last_value", None)
+    error = last if is_interrupt(last) and not hasattr(sys, "ps1") else Exception()
+    for queue in list(_queues):
+        try:
+            waiting.run(queue.close(error, blocks=True))
+        except KeyboardInterrupt as interrupt:
+            error = interrupt

@@ -3,25 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-import atexit
 import contextlib
-import sys
+import weakref
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Generator, Iterator, Sequence
-from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
-from weakref import WeakKeyDictionary
+from collections.abc import Callable, Generator
+from concurrent.futures import Future, wait
+from typing import Any, Generic, Self, TypeVar
 
-from . import system
-from .checks import as_bytes, check_operations, milliseconds
-from .errors import InputError
-from .joining import Joiner, is_interrupt
-from .transaction import Append, Delete, Expire, Put
-from .write_queue import Write
-from .written import Failures, Subject, WriteError, Written
-
-if TYPE_CHECKING:
-    from .client import _Loop
+from .checks import as_bytes, milliseconds
+from .errors import ClientError, InputError
+from .waiting import THREAD, check_may_wait, run
+from .write_queue import WriteQueue
+from .written import Failures, WriteError, Written
 
 
 class _Pending(ABC):
@@ -31,13 +24,13 @@ class _Pending(ABC):
         self._failures = failures
         self._unreported: list[tuple[int, WriteError, object]] = []
 
-    def _deliver(self, number: int, result: Written | WriteError) -> None:
+    def _deliver(self, number: int, result: Written | WriteError) -> list[asyncio.Future[None]]:
         if isinstance(result, WriteError):
             self._unreported.append((number, result, self._failures.add(number, result)))
-        self._set(result)
+        return self._set(result)
 
     @abstractmethod
-    def _set(self, result: Written | WriteError) -> None: ...
+    def _set(self, result: Written | WriteError) -> list[asyncio.Future[None]]: ...
 
     def _report(self) -> None:
         with contextlib.suppress(IndexError):
@@ -48,29 +41,32 @@ class PendingWrite(_Pending, Future[Written]):
     """The future of a write. `result()` waits for it, and returns a `Written` or raises a `WriteError`.
 
     The write goes on whether or not the program keeps the future, and cannot be cancelled.
-    Callbacks run on the client's thread. They may hand over writes, but cannot wait for the client.
+    Callbacks run on the writer's thread. They may hand over writes, but cannot wait for the client.
     """
 
-    def __init__(self, failures: Failures, loop: _Loop) -> None:
+    def __init__(self, failures: Failures) -> None:
         _Pending.__init__(self, failures)
         Future.__init__(self)
-        self._loop = loop
         self.set_running_or_notify_cancel()
 
-    def _set(self, result: Written | WriteError) -> None:
+    def _set(self, result: Written | WriteError) -> list[asyncio.Future[None]]:
         if isinstance(result, WriteError):
             self.set_exception(result)
         else:
             self.set_result(result)
+        return []
 
     def result(self, timeout: float | None = None) -> Written:
         self.exception(timeout)
         return super().result()
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
-        if timeout is None and not self.done():
-            self._loop.check_may_wait()
-            system.wait_for(self)
+        while timeout is None and not self.done():
+            check_may_wait()
+            if self._failures.is_inherited:
+                raise ClientError("this write belongs to the process that has forked this one")
+            # A wait without a limit cannot be interrupted on Windows.
+            wait([self], 0.1)
         error = super().exception(timeout)
         if error is not None:
             self._report()
@@ -87,21 +83,22 @@ class AsyncPendingWrite(_Pending):
     def __init__(self, failures: Failures) -> None:
         super().__init__(failures)
         self._result: Written | WriteError | None = None
-        self._has_result: asyncio.Event | None = None
+        self._waiting: list[asyncio.Future[None]] = []
 
-    def _set(self, result: Written | WriteError) -> None:
+    def _set(self, result: Written | WriteError) -> list[asyncio.Future[None]]:
         self._result = result
-        if self._has_result is not None:
-            self._has_result.set()
+        return self._waiting
 
     def done(self) -> bool:
         """Whether `await` would end at once."""
         return self._result is not None
 
     def __await__(self) -> Generator[Any, None, Written]:
-        while self._result is None:
-            self._has_result = self._has_result or asyncio.Event()
-            yield from self._has_result.wait().__await__()
+        if self._result is None:
+            self._waiting.append(future := asyncio.get_running_loop().create_future())
+            # The writer's thread may have delivered the result meanwhile.
+            while self._result is None:
+                yield from future
         if isinstance(self._result, WriteError):
             self._report()
             raise self._result
@@ -114,63 +111,47 @@ _Handle = TypeVar("_Handle", bound=_Pending)
 class _Writes(ABC, Generic[_Handle]):
     """The calls that both kinds of writer have."""
 
-    def __init__(self, joiner: Joiner) -> None:
-        self._joiner = joiner
+    def __init__(self, queue: WriteQueue) -> None:
+        self._queue, self._native = queue, queue.native
+        weakref.finalize(self, queue.end).atexit = False
 
     def put(self, key: str | bytes, value: str | bytes) -> _Handle:
         """Sets a key."""
-        return self._write(lambda: [Put(as_bytes(key, "the key"), as_bytes(value, "the value"))])
+        return self._write(self._native.put, key, value)
 
     def put_for(self, key: str | bytes, value: str | bytes, lasts: float) -> _Handle:
         """Sets a key that expires `lasts` seconds after the time of the transaction's block."""
-
-        def operations() -> list[Put | Expire]:
-            name = as_bytes(key, "the key")
-            return [Put(name, as_bytes(value, "the value")), Expire(name, milliseconds(lasts))]
-
-        return self._write(operations)
+        try:
+            milliseconds(lasts)
+        except InputError as error:
+            self._queue.stop(error)
+            raise
+        return self._write(lambda number, key, value: self._native.put_for(number, key, value, lasts), key, value)
 
     def delete(self, key: str | bytes) -> _Handle:
         """Deletes a key. The write commits even if the key is absent."""
-        return self._write(lambda: [Delete(as_bytes(key, "the key"))])
+        return self._write(lambda number, key, _: self._native.delete(number, key), key, b"")
 
     def append(self, topic: str | bytes, entry: str | bytes) -> _Handle:
         """Appends an entry to a topic. The result has the `index` of the entry."""
-        return self._write(lambda: [Append(as_bytes(topic, "the topic's name"), as_bytes(entry, "the entry"))])
+        return self._write(self._native.append, topic, entry, is_topic=True)
 
-    def _write(self, build: Callable[[], Sequence[Put | Expire | Delete | Append]]) -> _Handle:
+    def _write(
+        self, write: Callable[[int, bytes, bytes], None], name: str | bytes, value: str | bytes, is_topic: bool = False
+    ) -> _Handle:
         try:
-            operations = build()
-            check_operations(operations)
-            data = b"".join([operation.encode() for operation in operations])
-            self._joiner.check_size(data)
+            name = as_bytes(name, "the topic's name" if is_topic else "the key")
+            value = as_bytes(value, "the entry" if is_topic else "the value")
         except InputError as error:
-            self._joiner.on_bad_input(error)
+            self._queue.stop(error)
             raise
-        first = operations[0]
-        subject = Subject(first.topic, True) if isinstance(first, Append) else Subject(first.key, False)
-        pending = self._admit()
-        self._joiner.hand_over(Write(subject, data, len(operations), pending._deliver))
-        return pending
+        handle = self._admit()
+        self._queue.hand_over(handle, write, name, value, is_topic)
+        return handle
 
     @abstractmethod
     def _admit(self) -> _Handle:
         """Returns the handle for a new write, once the write may be handed over."""
-
-    @contextlib.contextmanager
-    def _closing(self, error: BaseException | None) -> Iterator[None]:
-        """Surrounds the last wait, and then tells of unreported failures. `error` has ended the body of `with`."""
-        failures = self._joiner.failures
-        self._joiner.refuse_writes()
-        try:
-            yield
-        except BaseException:
-            failures.warn()
-            raise
-        # A program that leaves by `sys.exit()` must not end with success if its writes have failed.
-        if (error is None or isinstance(error, SystemExit)) and not self._joiner.is_inherited:
-            failures.raise_unreported()
-        failures.warn(error)
 
 
 class Writer(_Writes[PendingWrite]):
@@ -180,24 +161,18 @@ class Writer(_Writes[PendingWrite]):
     while the queue is full, and raise `InputError` if the write is invalid or too large.
     """
 
-    def __init__(self, joiner: Joiner, loop: _Loop) -> None:
-        super().__init__(joiner)
-        self._loop = _BLOCKING[joiner] = loop
-
     def _admit(self) -> PendingWrite:
-        # A callback must not wait: only its own thread can make room.
-        while self._joiner.is_full and not self._loop.is_current():
-            self._joiner.check_open()
-            self._loop.run(self._joiner.wait_for_room())
-        return PendingWrite(self._joiner.failures, self._loop)
+        queue = self._queue
+        # A callback would wait for itself.
+        if queue.is_full and not THREAD.runs_callbacks:
+            queue.check_open()
+            run(queue.until(lambda: not queue.is_full, blocks=True))
+        return PendingWrite(queue.failures)
 
     def flush(self) -> None:
         """See `AsyncWriter.flush`."""
-        if self._joiner.is_inherited:
-            self._joiner.check_open()
-        if self._joiner.is_busy:
-            self._loop.run(self._joiner.wait_for_results())
-        self._joiner.failures.raise_first()
+        run(self._queue.flush(blocks=True))
+        self._queue.failures.raise_first()
 
     def close(self) -> None:
         """See `AsyncWriter.close`."""
@@ -207,9 +182,7 @@ class Writer(_Writes[PendingWrite]):
         return self
 
     def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
-        with self._closing(error):
-            if self._joiner.is_busy:
-                self._loop.run(self._joiner.close(is_interrupt(error)))
+        run(self._queue.close(error, blocks=True))
 
 
 class AsyncWriter(_Writes[AsyncPendingWrite]):
@@ -222,17 +195,18 @@ class AsyncWriter(_Writes[AsyncPendingWrite]):
 
     def _admit(self) -> AsyncPendingWrite:
         asyncio.get_running_loop()  # Without a loop, fail before the write is in the queue.
-        return AsyncPendingWrite(self._joiner.failures)
+        return AsyncPendingWrite(self._queue.failures)
 
     async def drain(self) -> None:
         """Waits while the queue is full."""
-        if self._joiner.is_full:
-            await self._joiner.wait_for_room()
+        if self._queue.is_full:
+            self._queue.check_open()
+            await self._queue.until(lambda: not self._queue.is_full, blocks=False)
 
     async def flush(self) -> None:
         """Waits for all earlier writes. If any write has failed since the last flush, raises the first `WriteError`."""
-        await self._joiner.wait_for_results()
-        self._joiner.failures.raise_first()
+        await self._queue.flush(blocks=False)
+        self._queue.failures.raise_first()
 
     async def close(self) -> None:
         """Refuses new writes, and waits for the others. The end of `with` does the same.
@@ -246,23 +220,7 @@ class AsyncWriter(_Writes[AsyncPendingWrite]):
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
-        with self._closing(error):
-            await self._joiner.close(is_interrupt(error))
+        await self._queue.close(error, blocks=False)
 
 
 Writer.flush.__doc__, Writer.close.__doc__ = AsyncWriter.flush.__doc__, AsyncWriter.close.__doc__
-
-_BLOCKING: WeakKeyDictionary[Joiner, _Loop] = WeakKeyDictionary()
-
-
-@atexit.register
-def _finish_at_exit() -> None:
-    """Finishes the writers that a program has left open. A client's thread would die with their writes."""
-    is_interrupted = is_interrupt(getattr(sys, "last_value", None)) and not hasattr(sys, "ps1")
-    for joiner, loop in list(_BLOCKING.items()):
-        try:
-            if joiner.is_busy:
-                loop.run(joiner.close(is_interrupted))
-        except KeyboardInterrupt:
-            is_interrupted = True
-        joiner.failures.warn()

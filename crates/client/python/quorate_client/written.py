@@ -8,20 +8,15 @@ import warnings
 from dataclasses import dataclass
 
 from .errors import QuorateError
-from .outcome import (
-    Committed,
-    IgnoredOutcomeWarning,
-    MissingRightError,
-    NotCommittedError,
-    Outcome,
-    OverBudgetError,
-    _quoted,
-    error_for,
-)
-from .receipt import Receipt
+from .outcome import Committed, MissingRightError, NotCommittedError, Outcome, OverBudgetError, _quoted, error_for
+from .proofs import Receipt
 
 # How many unreported errors a writer keeps. It only counts the rest, since each may hold a whole transaction.
 _KEPT_ERRORS = 16
+
+
+class IgnoredOutcomeWarning(RuntimeWarning):
+    """Warns that writes of a writer have failed where no error could be raised, as at the end of the program."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,6 +134,11 @@ class Failures:
         self._lock, self._process = threading.RLock(), os.getpid()
         self._begin()
 
+    @property
+    def is_inherited(self) -> bool:
+        """Whether this process is a forked child of the writer's."""
+        return self._process != os.getpid()
+
     def _begin(self) -> None:
         # Identifies the time between two flushes.
         self._period = object()
@@ -170,6 +170,11 @@ class Failures:
                 self._unreported -= 1
                 self._undecided -= error.may_still_commit
 
+    @property
+    def has_warned(self) -> bool:
+        """Whether a warning or a note has told of all failures so far."""
+        return self._has_warned
+
     def raise_first(self) -> None:
         """Raises the failure of the earliest write, whether or not it was reported."""
         with self._lock:
@@ -179,20 +184,22 @@ class Failures:
         with self._lock:
             self._raise(self._first_unreported())
 
-    def warn(self, instead: BaseException | None = None) -> None:
-        """Tells of unreported failures where they cannot be raised.
+    def warn(self, instead: BaseException | None = None, unfinished: int = 0) -> None:
+        """Tells of unreported failures where they cannot be raised, and of the writes that have no result yet.
 
         If the exception `instead`, which is on its way, is about a write too, it gets a note.
         """
+        if self.is_inherited:
+            return
         with self._lock:
-            error, count = self._first_unreported(), self._count()
-            if error is None or self._has_warned or self._process != os.getpid():
+            error, count = self._first_unreported(), self._count(unfinished)
+            if (error is None and not unfinished) or self._has_warned:
                 return
             self._has_warned = True
         if isinstance(instead, WriteError):
             instead.add_note(count)
         else:
-            warnings.warn(f"{count}; among them, {error}", IgnoredOutcomeWarning, stacklevel=2)
+            warnings.warn(count if error is None else f"{count}; among them, {error}", IgnoredOutcomeWarning, stacklevel=2)
 
     def __del__(self) -> None:
         self.warn()
@@ -200,9 +207,9 @@ class Failures:
     def _first_unreported(self) -> WriteError | None:
         return self._kept[min(self._kept)] if self._kept else self._spare if self._unreported else None
 
-    def _count(self) -> str:
+    def _count(self, unfinished: int = 0) -> str:
         failed = self._unreported - self._undecided
-        return f"of the writer's unchecked writes, {failed} had no effect and {self._undecided} may still commit"
+        return f"of the writer's unchecked writes, {failed} had no effect and {self._undecided + unfinished} may still commit"
 
     def _raise(self, error: WriteError | None) -> None:
         if error is None:

@@ -6,29 +6,42 @@ import contextlib
 import json
 import os
 import secrets
+import signal
 import socket
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from concurrent import futures
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
 
-import grpc
 import pytest
 import wasmtime
+from relay import Relay
 
-from quorate_client import Genesis
-from quorate_client.wire import SERVICE, message
+from quorate_client import Client, Genesis
 
 ROOT = Path(__file__).parents[4]
 # This process's own address, so that no other takes the port of a replica that is down.
 HOST = str(IPv4Address("127.128.0.0") + secrets.randbits(22)) if sys.platform == "linux" else "127.0.0.1"
 # Whether the machine is quiet enough for tests that depend on its speed.
 IS_TIMED = os.environ.get("QUORATE_TIMED") == "1"
+# A client takes the options that are left out from these variables. No test may reach the developer's own ledger.
+for _option in ("GENESIS", "KEY", "ENDPOINT", "ENDPOINTS", "TLS_TRUST", "TLS_IDENTITY", "FOLLOW_MEMBERS", "PASSPHRASE_FILE"):
+    os.environ.pop(f"QUORATE_{_option}", None)
+# A script's background job starts with SIGINT ignored. A program that hangs prints its threads, and ends.
+_PRELUDE = """
+import asyncio, faulthandler, os, signal, sys, threading, time
+from quorate_client import *
+signal.signal(signal.SIGINT, signal.default_int_handler)
+faulthandler.register(signal.SIGALRM, chain=True)
+signal.alarm(100)
+
+class InPython:
+    key = Key.read("keys/client.pem")
+    public, sign = key.public, key.sign
+"""
 
 
 def within(limit: float, begun: float, what: str) -> None:
@@ -56,6 +69,27 @@ class Net:
         done = subprocess.run([self.program, *arguments], cwd=self.directory, capture_output=True, text=True)
         assert done.returncode == 0, f"{arguments}: {done.stderr}"
         return done.stdout
+
+    def options(self, **others: Any) -> dict[str, Any]:
+        """The arguments for a patient client with the testnet's key."""
+        return {"genesis": self.directory / "genesis.toml", "key": self.directory / "keys/client.pem", "timeout": 60, **others}
+
+    def address(self, node: int) -> str:
+        return Genesis.read(self.directory / "genesis.toml").members[node].api.removeprefix("http://")
+
+    @contextlib.contextmanager
+    def python(self, program: str, *arguments: str) -> Iterator[subprocess.Popen[str]]:
+        """Starts a program whose environment names the genesis and the key. In the end, kills it and its children."""
+        environment = {**os.environ, "QUORATE_GENESIS": "genesis.toml", "QUORATE_KEY": "keys/client.pem"}
+        environment["PYTHONPATH"] = os.pathsep.join(sys.path)
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        command = [sys.executable, "-c", _PRELUDE + program, *arguments]
+        with subprocess.Popen(command, cwd=self.directory, env=environment, text=True, process_group=0, **pipes) as process:
+            try:
+                yield process
+            finally:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
 
 
 def new_net(home: Path, *options: str) -> Net:
@@ -111,6 +145,23 @@ def private_net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Net]:
         yield net
 
 
+@pytest.fixture
+def client(net: Net) -> Iterator[Client]:
+    with Client(**net.options()) as client:
+        yield client
+
+
+@pytest.fixture
+def relay(net: Net) -> Iterator[Relay]:
+    """A relay in front of the first node."""
+    with contextlib.closing(Relay(net.address(0))) as relay:
+        yield relay
+
+
+def entries(client: Client, topic: str) -> list[str]:
+    return [one.entry.decode() for one in client.entries(topic, authors=False)]
+
+
 def counter_module(step: int = 1, padding: int = 0) -> bytes:
     """Assembles the simulator's contract, whose calls add `step` to a counter. A custom section holds the `padding`."""
     text = (ROOT / "crates/simulator/src/counter.wat").read_text(encoding="utf-8")
@@ -122,40 +173,3 @@ def example_genesis() -> Genesis:
     """Returns the genesis that the test vectors use."""
     file = json.loads((ROOT / "docs/reference/vectors/genesis.json").read_text(encoding="utf-8"))
     return Genesis.parse(file["file"])
-
-
-@contextlib.contextmanager
-def answering(ledger: bytes, outcomes: threading.Event | None = None) -> Iterator[str]:
-    """Runs a mock gateway, and yields its address.
-
-    The mock implements only a few methods, and serves at most 200 calls at a time on a connection.
-    `GetOutcome` calls block until the event `outcomes` is set.
-    """
-
-    def status(_: Any, context: grpc.ServicerContext) -> Any:
-        return message("Status")(ledger_id=ledger, wall_ms=int(time.time() * 1_000))
-
-    def read(request: Any, context: grpc.ServicerContext) -> Any:
-        return message("ReadLocalResponse")(height=7, asked_ms=request.asked_ms)
-
-    def outcome(request: Any, context: grpc.ServicerContext) -> Any:
-        assert outcomes is not None
-        outcomes.wait()
-        found = message("Outcome")(txid=request.txid)
-        found.unknown.why = "it is not known"
-        return found
-
-    def handler(name: str, answer: Any) -> Any:
-        request = message(SERVICE.methods_by_name[name].input_type.name)
-        return grpc.unary_unary_rpc_method_handler(answer, request.FromString, lambda one: one.SerializeToString())
-
-    answers = {"GetStatus": status, "ReadLocal": read, "GetOutcome": outcome}
-    handlers = {name: handler(name, answer) for name, answer in answers.items()}
-    server = grpc.server(futures.ThreadPoolExecutor(400), options=[("grpc.max_concurrent_streams", 200)])
-    server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(SERVICE.full_name, handlers)])
-    port = server.add_insecure_port("127.0.0.1:0")
-    server.start()
-    try:
-        yield f"127.0.0.1:{port}"
-    finally:
-        server.stop(0).wait()

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import time
-
 import pytest
-from conftest import Net
+from conftest import Net, until
 
-from quorate_client import AddClient, BlocksError, Client, FreezeClient, Key, LeaseLostError, LeaseRefusedError, Refused
+from quorate_client import AddClient, BlocksError, Client, FreezeClient, Key, LeaseLostError, LeaseRefusedError, Put, Refused
 
 
 def registered(net: Net, name: str) -> Key:
@@ -19,8 +17,7 @@ def registered(net: Net, name: str) -> Key:
 
 def writing(net: Net, key: Key, **options: object) -> Client:
     client = Client(net.directory / "genesis.toml", key=key, **options)
-    while not client.put("in", ""):
-        pass
+    until(lambda: client.attempt([Put("in", "")]))
     return client
 
 
@@ -28,7 +25,7 @@ def test_a_frozen_client_learns_that_it_is_frozen(net: Net) -> None:
     key = registered(net, "shop")
     with writing(net, key) as client, Client(net.directory / "genesis.toml", key=net.directory / "keys/operator.pem") as operator:
         operator.propose([FreezeClient(key.public)]).committed()
-        outcome = client.put("a", "1")
+        outcome = client.attempt([Put("a", "1")])
         assert isinstance(outcome, Refused) and "the client 'shop' is frozen" in str(outcome)
 
 
@@ -36,8 +33,7 @@ def test_a_lock_names_the_replaced_key(net: Net) -> None:
     with writing(net, registered(net, "till")) as client:
         with pytest.raises(LeaseLostError, match="has replaced this key"), client.lock("job", lasts=8) as held:
             client.rotate(Key.generate(), at_once=True).committed()
-            while held.holds():
-                time.sleep(0.05)
+            until(lambda: not held.holds())
         with pytest.raises(LeaseRefusedError, match="has replaced this key"), client.lock("job"):
             pass
 

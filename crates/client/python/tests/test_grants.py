@@ -5,11 +5,10 @@ from __future__ import annotations
 import json
 import pickle
 from collections.abc import Callable
-from itertools import product
 
 import pytest
 from conftest import ROOT
-from test_outcome import proven
+from test_vectors import payload, proven
 
 from quorate_client import (
     AccessProposal,
@@ -18,6 +17,7 @@ from quorate_client import (
     AddGrant,
     Append,
     Cas,
+    ClientRights,
     Delete,
     Expire,
     Failed,
@@ -41,19 +41,9 @@ from quorate_client import (
     SetApprovals,
     SetBudget,
     TakeRole,
-    WriteError,
-    Written,
     allow,
     revoke,
-    roles,
 )
-from quorate_client.changes import encode_changes
-from quorate_client.errors import refusal
-from quorate_client.grants import Need
-from quorate_client.layout import Reader
-from quorate_client.transaction import payload
-from quorate_client.write_queue import Write, WriteQueue
-from quorate_client.written import Subject
 
 VECTORS = json.loads((ROOT / "docs/reference/vectors/roles.json").read_text(encoding="utf-8"))
 CLIENT, OUTPUTS = bytes.fromhex(VECTORS["client"]), {name: bytes.fromhex(one) for name, one in VECTORS["outputs"].items()}
@@ -66,16 +56,8 @@ def test_ranges() -> None:
         assert (found.start.hex(), None if found.end is None else found.end.hex()) == (vector["from"], vector["to"])
         assert str(found) == vector["shown"]
     for text in [*VECTORS["bad_ranges"], "\ud800"]:
-        with pytest.raises(InputError, match="is not a range"):
+        with pytest.raises(InputError, match=r"is not a range|must be valid text"):
             KeyRange.parse(text)
-
-
-def test_a_range_reads_back_from_its_text() -> None:
-    keys = [bytes(key) for length in range(4) for key in product(b".*a\\\xff", repeat=length)]
-    for start in keys:
-        between = [KeyRange(start, end) for end in [None, *keys] if end is None or start < end]
-        for keys_in in (KeyRange.key(start), KeyRange.prefix(start), *between):
-            assert KeyRange.parse(str(keys_in)) == keys_in
 
 
 def test_permissions_and_their_grants() -> None:
@@ -86,7 +68,6 @@ def test_permissions_and_their_grants() -> None:
             continue
         permission = Permission(vector["verb"], vector["range"], app=vector["app"])
         assert [grant.encode().hex() for grant in permission.grants] == [one["bytes"] for one in vector["grants"]]
-        assert permission.grants == tuple(Grant.decode(Reader(bytes.fromhex(one["bytes"]))) for one in vector["grants"])
         odd = Grant("kv", KeyRange(b"\1a", b"\2b"), True, False)
         role = Role("r", 0, (odd, *permission.grants))
         assert (role.permissions, role.other_grants) == ((permission,), (odd,))
@@ -99,19 +80,20 @@ def test_needs() -> None:
     operations: list[Operation] = [Put(b"k", b""), Delete(b"k"), Get(b"k"), Cas(b"k", None, b""), PutIfAbsent(b"k", b"")]
     operations += [Append(b"t", b""), Acquire(b"job", bytes(16), 1_000, b""), Release(b"job", bytes(16))]
     operations += [Guard(b"job", 1), Holds(b"job"), Expire(b"k", 1)]
-    for need, vector in zip(map(Need.of, operations), VECTORS["needs"], strict=True):
-        assert (need.read, need.write, need.key.hex(), str(need)) == tuple(
-            vector[one] for one in ("read", "write", "key", "text")
-        )
+    for operation, vector in zip(operations, VECTORS["needs"], strict=True):
+        assert failed(5, operation).missing_right == vector["text"]
+        role = Role("r", None, (Grant("kv", KeyRange.key(bytes.fromhex(vector["key"])), vector["read"], vector["write"]),))
+        assert ClientRights(CLIENT, 1, (role,), None, 0).may(operation)
+        assert not ClientRights(CLIENT, 1, (), None, 0).may(operation)
 
 
 def test_changes_and_refusals() -> None:
     changes = [AddApplication("kv"), *allow("acme", ACME), *revoke("default", Permission("write", app=None))]
     changes += [GiveRole("acme", CLIENT), TakeRole("acme", CLIENT), SetBudget("acme", 10 << 20), SetBudget("acme", None)]
-    assert ["06" + encode_changes([change]).hex() for change in changes] == [one["payload"] for one in VECTORS["changes"]]
+    assert ["0600000001" + change.encode().hex() for change in changes] == [one["payload"] for one in VECTORS["changes"]]
     assert AccessProposal.from_leaf(b"", bytes.fromhex(VECTORS["pending"]["bytes"])).changes == (SetApprovals(2), *changes)
     for vector in VECTORS["refusals"]:
-        assert refusal(bytes([vector["code"]])).endswith(f": {vector['text']}")
+        assert proven(Failed, Result("failed", bytes([vector["code"]]), 5), app="members").refusal.endswith(f": {vector['text']}")
 
 
 @pytest.mark.parametrize(
@@ -134,20 +116,8 @@ def test_mistakes_raise_an_input_error(mistake: Callable[[], object]) -> None:
         mistake()
 
 
-def test_leaves() -> None:
-    keys = [roles.application_key("kv"), roles.role_key("acme"), roles.grant_key("acme", ACME.grants[0])]
-    keys += [roles.client_roles_key(CLIENT), roles.usage_key(CLIENT)]
-    assert [key.hex() for key in keys] == [one["key"] for one in VECTORS["leaves"]]
-    _, role, _, names, _ = (bytes.fromhex(one["value"]) for one in VECTORS["leaves"])
-    assert (roles.role_record(role), roles.role_names(names)) == ((10 << 20, 1), ["acme", "auditor"])
-    for vector in VECTORS["draining"]:
-        used = roles.used_bytes(bytes.fromhex(vector["leaf"]), vector["budget"], vector["time_ms"])
-        rights = roles.ClientRights(CLIENT, 1, (), vector["budget"], used)
-        assert (used, rights.is_over_budget) == (vector["used"], vector["exhausted"])
-
-
 def failed(reason: int, *operations: Operation, index: int = 0) -> Failed:
-    return proven(Failed, Result("failed", OUTPUTS["kv"], reason, index), payload=payload(operations))
+    return proven(Failed, Result("failed", OUTPUTS["kv"], reason, index), payload=payload(list(operations)))
 
 
 def error_of(outcome: Failed) -> NotCommittedError:
@@ -167,18 +137,8 @@ def test_failures_name_the_right_or_the_budget() -> None:
     for outcome in (failed(4, put), failed(4), proven(Failed, Result("failed", OUTPUTS["over_budget"], 4), app="members")):
         assert isinstance(error := error_of(outcome), OverBudgetError) and not error.may_still_commit
         assert "the sender has exhausted its budget (Q0415)" in str(error)
-    for outcome in (failed(4, Put(bytes(2_000), b"")), failed(4, put, Get(b"a"), index=1)):
+    too_long = b"\0\0\0\1" + put.encode()[:1] + (2_000).to_bytes(2) + bytes(2_004)
+    for outcome in (proven(Failed, Result("failed", OUTPUTS["kv"], 4), payload=too_long), failed(4, put, Get(b"a"), index=1)):
         assert type(error := error_of(outcome)) is NotCommittedError and "budget" not in str(error)
     unclear = failed(4, Get(b"a"))
     assert not unclear.over_budget and "exceeds a limit (Q0415), or the sender has exhausted its budget" in str(unclear)
-
-
-def test_a_writer_does_not_resend_writes_that_failed_for_the_budget() -> None:
-    queue, puts = WriteQueue(1_000, stop_on_failure=False), [Put(b"a", b""), Put(b"b", b"")]
-    results: list[Written | WriteError] = []
-    for number, put in enumerate(puts):
-        queue.add(Write(Subject(put.key, False), put.encode(), 1, lambda _, result: results.append(result), number))
-    run = queue.next_run()
-    assert run is not None
-    queue.conclude(run, failed(4, *puts))
-    assert [isinstance(result, OverBudgetError) for result in results] == [True, True] and not queue.has_waiting

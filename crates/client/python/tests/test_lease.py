@@ -6,10 +6,19 @@ import asyncio
 import time
 
 import pytest
-from conftest import Net
+from conftest import Net, until
+from relay import Relay
 
-import quorate_client.lease
-from quorate_client import AsyncClient, Client, Committed, Failed, LeaseHeldError, LeaseLostError, Put, Release
+from quorate_client import (
+    AsyncClient,
+    Client,
+    Committed,
+    Failed,
+    LeaseHeldError,
+    LeaseLostError,
+    LeaseTimeoutError,
+    Put,
+)
 
 
 def test_a_lock_has_one_holder_at_a_time(net: Net) -> None:
@@ -22,63 +31,51 @@ def test_a_lock_has_one_holder_at_a_time(net: Net) -> None:
             assert isinstance(one.execute([held.guard, Put(b"by", b"one")]), Committed)
         with other.lock("job", wait=5) as later:
             assert later.fence > held.fence
-            late = one.execute([held.guard, Put(b"by", b"one, late")])
+            late = one.attempt([held.guard, Put(b"by", b"one, late")])
             assert isinstance(late, Failed) and late.reason == "lease-lost"
 
 
-def test_losing_the_lease_cancels_the_body(net: Net) -> None:
+def test_a_waiting_lock_gets_the_lease_when_a_body_raises(net: Net) -> None:
     async def run() -> None:
-        genesis, key = net.directory / "genesis.toml", net.directory / "keys" / "client.pem"
-        async with await AsyncClient.connect(genesis, key=key) as client:
-            began = asyncio.get_running_loop().time()
-            with pytest.raises(LeaseLostError):
-                async with client.lock("short", lasts=4.5) as held:
-                    # The lease lasts only 4.5 s, so holding it for 5 s requires a renewal.
-                    while asyncio.get_running_loop().time() < began + 5:
-                        assert held.holds()
-                        await asyncio.sleep(0.1)
-                    await client.execute([Release(b"short", held._holder)])
-                    await asyncio.sleep(60)
+        async with await AsyncClient.connect(**net.options()) as client:
+
+            async def second() -> int:
+                async with client.lock("passed on", wait=60) as held:
+                    return held.fence
+
+            with pytest.raises(TimeoutError, match="of the body"):
+                async with client.lock("passed on", lasts=300) as first:
+                    waiting = asyncio.create_task(second())
+                    assert not (await asyncio.wait([waiting], timeout=0.3))[0]
+                    raise TimeoutError("of the body")
+            assert not first.holds() and await waiting > first.fence
 
     asyncio.run(run())
 
 
-def test_the_time_between_two_clock_readings_is_no_suspension() -> None:
-    assert len({quorate_client.lease._suspended() for _ in range(10_000)}) == 1
-
-
-def test_a_suspended_machine_loses_the_lease_at_once(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_losing_the_lease_cancels_the_body(net: Net, relay: Relay) -> None:
     async def run() -> None:
-        genesis, key = net.directory / "genesis.toml", net.directory / "keys" / "client.pem"
-        async with await AsyncClient.connect(genesis, key=key) as client:
-            with pytest.raises(LeaseLostError):
-                async with client.lock("suspended", lasts=300) as held:
+        async with await AsyncClient.connect(**net.options(endpoints=[relay.address])) as client:
+            with pytest.raises(LeaseLostError, match="no longer held"):
+                async with client.lock("short", lasts=6) as held:
+                    # The body outlives its first deadline only by a renewal.
+                    await asyncio.sleep(held.until - time.monotonic() + 0.2)
                     assert held.holds()
-                    suspended = quorate_client.lease._suspended
-                    monkeypatch.setattr(quorate_client.lease, "_suspended", lambda: suspended() + 300)
-                    assert not held.holds()
-                    # The client must notice the lost lease and cancel this sleep, long before the
-                    # next renewal is due.
+                    relay.cut()
+                    is_cut = True
                     await asyncio.sleep(60)
+            assert is_cut and not held.holds()
 
     asyncio.run(run())
 
 
-def test_a_wrong_clock_does_not_block_forever(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Acquiring a lease must succeed or time out, even if this machine's clock is wrong.
-
-    If it is over a minute off, the client uses the gateways' clocks instead, and succeeds. The
-    client does not correct a smaller error. A fast local clock can then make a short lease look
-    expired as soon as it is granted, so the client must give up instead of trying forever.
-    """
-    right = time.time
-    genesis, key = net.directory / "genesis.toml", net.directory / "keys" / "client.pem"
-    monkeypatch.setattr(time, "time", lambda: right() + 90)
-    with Client(genesis, key=key) as client, client.lock("late", wait=5) as held:
-        assert held.holds()
-    monkeypatch.setattr(time, "time", lambda: right() + 20)
-    with Client(genesis, key=key) as client, pytest.raises(TimeoutError, match="clock"), client.lock("late", lasts=8, wait=1):
-        pass
+def test_a_blocking_body_learns_of_the_loss_at_its_end(net: Net, relay: Relay) -> None:
+    with Client(**net.options(endpoints=[relay.address], timeout=3)) as client:
+        with pytest.raises(LeaseLostError, match="before the body ended"), client.lock("blocking", lasts=4.5) as held:
+            relay.cut()
+            until(lambda: not held.holds())
+        with pytest.raises(LeaseTimeoutError), client.lock("unreachable", wait=0.3):
+            pass
 
 
 def test_a_lease_shorter_than_the_clock_error_is_refused(net: Net) -> None:

@@ -2,48 +2,36 @@
 
 from __future__ import annotations
 
-import json
-import re
-import warnings
+import copy
+import pickle
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 import pytest
-from conftest import ROOT
+from test_vectors import payload, proven
 
 import quorate_client
 from quorate_client import (
+    BlocksError,
     Cas,
+    ClientError,
     Committed,
     Failed,
-    Genesis,
-    IgnoredOutcomeWarning,
+    InputError,
     NotCommittedError,
     Outcome,
+    OverBudgetError,
+    ProofError,
+    QueryAnswer,
+    QueryFailedError,
     QuorateError,
-    Receipt,
     Refused,
     Rejected,
+    RemovedError,
     Result,
     Superseded,
-    Trust,
     Unknown,
 )
-from quorate_client.errors import _CODES
-from quorate_client.transaction import payload
-
-
-def proven(kind: type[Any], result: Result, **transaction: Any) -> Any:
-    """Builds an outcome of class `kind` from a valid receipt in the test vectors.
-
-    `result` replaces the receipt's result. The keyword arguments replace fields of its transaction.
-    """
-    file = json.loads((ROOT / "docs/reference/vectors/receipts.json").read_text(encoding="utf-8"))
-    receipt = Receipt.from_json(next(vector["text"] for vector in file["receipts"] if vector["valid"]))
-    verified = replace(receipt.verify(Trust.of(Genesis.parse(file["genesis"]))), result=result)
-    signed = replace(receipt.transaction, transaction=replace(receipt.transaction.transaction, **transaction))
-    return kind(replace(receipt, transaction=signed), verified)
 
 
 def lost() -> Outcome:
@@ -96,48 +84,31 @@ def test_text_of_others_cannot_change_a_terminal() -> None:
     assert str(failed).isprintable()
 
 
-def ignored(statement: str) -> bool:
-    """Runs the Python code in `statement`. Returns whether it issues an `IgnoredOutcomeWarning`."""
-    code = f"import asyncio\nasync def later():\n    return lost()\nasync def run():\n    {statement}\nasyncio.run(run())"
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        exec(compile(code, "program.py", "exec"), {"lost": lost, "Failed": Failed})
-    for one in caught:
-        assert one.category is IgnoredOutcomeWarning
-        assert one.filename == "program.py"
-        assert "has another value than expected" in str(one.message)
-    return bool(caught)
-
-
-def test_an_ignored_outcome_gives_a_warning() -> None:
-    assert ignored("lost()")
-    assert ignored("await later()")
-    for looks in (
-        "outcome = lost()",
-        "if lost(): pass",
-        "assert not lost()",
-        "isinstance(lost(), Failed)",
-        "str(lost())",
-        "lost().reason",
-        "print(lost().code, end='')",
-        "[lost(), await later()].sort(key=str)",
-        "outcome = await later()",
-    ):
-        assert not ignored(looks), looks
-    assert not ignored("match lost():\n        case Failed(): pass\n        case _: pass")
-
-
-def test_codes_have_the_words_of_the_documentation() -> None:
-    page = (ROOT / "docs/reference/errors.md").read_text(encoding="utf-8")
-    titles = dict(re.findall(r"\*\*(Q\d{4}): (.*?)\*\*", page))
-    for code, (what, advice) in _CODES.items():
-        assert titles[code] == what
-        assert advice
-
-
 def test_all_exceptions_have_a_common_base() -> None:
     exported = [getattr(quorate_client, name) for name in quorate_client.__all__]
     exceptions = [one for one in exported if isinstance(one, type) and issubclass(one, Exception)]
     assert len(exceptions) > 10
     for one in exceptions:
         assert issubclass(one, (QuorateError, Warning)), one
+
+
+def test_a_caught_lie_is_no_error_that_a_program_retries() -> None:
+    assert not issubclass(ProofError, (ClientError, BlocksError))
+    assert not issubclass(NotCommittedError, ClientError)
+
+
+def test_a_zero_budget_has_no_advice_to_wait() -> None:
+    with pytest.raises(OverBudgetError, match="its budget is zero") as raised:
+        Refused(bytes(32), "Q0415", ("a:1",), over_budget=True).committed()
+    assert "wait" not in str(raised.value)
+
+
+@pytest.mark.parametrize("clone", [copy.copy, copy.deepcopy, lambda one: pickle.loads(pickle.dumps(one))])
+def test_outcomes_and_exceptions_can_be_copied(clone: Any) -> None:
+    outcomes = [proven(Committed, Result("committed")), *(other() for other in OTHERS)]
+    assert [clone(outcome) for outcome in outcomes] == outcomes
+    removed = RemovedError("pruned")
+    removed.first_kept = 7
+    failed_query = QueryFailedError(QueryAnswer("a:1", 1, "malformed", b"no", 0))
+    for error in (*map(NotCommittedError, outcomes[1:]), removed, failed_query, InputError("wrong"), ProofError("false")):
+        assert (type(clone(error)), str(clone(error)), vars(clone(error))) == (type(error), str(error), vars(error))

@@ -1,57 +1,63 @@
-"""The packages that users install. These tests need no ledger, but they need the registry of Python packages."""
+"""The packages that users install."""
 
 from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 import tarfile
+import venv
 import zipfile
 from pathlib import Path
+
+import pytest
 
 import quorate_client
 
 PROJECT = Path(__file__).parents[1]
-_BUILD = "import sys; from setuptools import build_meta as b; to = sys.argv[1]; b.build_sdist(to); b.build_wheel(to)"
+ROOT = PROJECT.parents[2]
+NAME = f"quorate_client-{quorate_client.__version__}"
 
 
-def test_packages_have_what_users_need(tmp_path: Path) -> None:
-    tools, built, site = tmp_path / "tools", tmp_path / "built", tmp_path / "site"
-    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--target"]
-    subprocess.run([*pip, tools, "setuptools>=77"], check=True)
-    # A build leaves files behind, so this test builds a copy of the project.
-    copy = shutil.copytree(
-        PROJECT, tmp_path / "project", ignore=shutil.ignore_patterns("build", "*.egg-info", ".*", "__pycache__")
-    )
-    built.mkdir()
-    environment = {**os.environ, "PYTHONPATH": str(tools)}
-    subprocess.run([sys.executable, "-c", _BUILD, built], cwd=copy, env=environment, check=True, capture_output=True)
-    name = f"quorate_client-{quorate_client.__version__}"
-    with tarfile.open(built / f"{name}.tar.gz") as sdist:
-        files = {one.name.removeprefix(f"{name}/"): one for one in sdist.getmembers()}
-        for file in ("LICENSE-MIT", "LICENSE-APACHE", "tests/conftest.py", "tests/test_client.py", "quorate_client/py.typed"):
-            assert files[file].isfile(), file
-    wheel = built / f"{name}-py3-none-any.whl"
+@pytest.fixture
+def sdist(tmp_path: Path) -> Path:
+    subprocess.run([sys.executable, "-m", "maturin", "sdist", "--out", tmp_path], cwd=PROJECT, check=True)
+    return tmp_path / f"{NAME}.tar.gz"
+
+
+def test_the_source_package_has_all_that_a_build_needs(sdist: Path, tmp_path: Path) -> None:
+    with tarfile.open(sdist) as archive:
+        files = {one.name.removeprefix(f"{NAME}/") for one in archive.getmembers()}
+        archive.extractall(tmp_path, filter="data")
+    assert {"LICENSE-MIT", "LICENSE-APACHE", "Cargo.lock", "quorate_client/py.typed", "quorate_client/_native.pyi"} <= files
+    assert not [file for file in files if file.endswith(".so")]
+    # This fails if a crate of the workspace is missing.
+    subprocess.run(["cargo", "tree", "--offline", "--workspace"], cwd=tmp_path / NAME, check=True, stdout=subprocess.DEVNULL)
+
+
+@pytest.mark.long
+def test_a_wheel_from_the_source_package_runs_the_first_program_without_rust(sdist: Path, tmp_path: Path) -> None:
+    subprocess.run([sys.executable, "-m", "pip", "wheel", "--quiet", "--wheel-dir", tmp_path, sdist], check=True)
+    [wheel] = tmp_path.glob("*.whl")
+    assert wheel.name.startswith(f"{NAME}-cp311-abi3-")
     with zipfile.ZipFile(wheel) as archive:
-        licence = archive.read(f"{name}.dist-info/licenses/LICENSE-MIT")
-        assert {"quorate_client/py.typed", "quorate_client/ledger.binpb"} < set(archive.namelist())
-    assert b"Permission is hereby granted" in licence
-    subprocess.run([*pip, site, wheel], check=True)
-    program = f"import quorate_client as q; assert q.__file__.startswith({str(site)!r}); print(q.__version__)"
-    environment["PYTHONPATH"] = str(site)
-    done = subprocess.run(
-        [sys.executable, "-c", program], cwd=tmp_path, env=environment, check=True, capture_output=True, text=True
-    )
-    assert done.stdout.strip() == quorate_client.__version__
+        assert b"Permission is hereby granted" in archive.read(f"{NAME}.dist-info/licenses/LICENSE-MIT")
+        assert {"quorate_client/py.typed", "quorate_client/_native.pyi"} < set(archive.namelist())
+    venv.create(tmp_path / "fresh", with_pip=True)
+    bare = {"PATH": str(tmp_path / "fresh/bin"), "HOME": str(tmp_path)}
+    subprocess.run(["pip", "install", "--quiet", "--no-index", wheel], env=bare, check=True)
+    [program] = re.findall(r"(?s)```python\n(.*?)```", (PROJECT / "README.md").read_text(encoding="utf-8"))
+    dev = [os.environ.get("QUORATE", ROOT / "target/debug/quorate"), "-q", "dev", "--port", "0", "--", "python", "-c", program]
+    done = subprocess.run(dev, cwd=tmp_path, env=bare, check=True, capture_output=True, text=True)
+    assert re.fullmatch(r"committed in block \d+\nb'world'\n", done.stdout)
 
 
 def test_the_licences_are_copies() -> None:
     """On Windows, git may check out a symbolic link as a file that holds only the path."""
     for name in ("LICENSE-MIT", "LICENSE-APACHE"):
         assert not (PROJECT / name).is_symlink()
-        assert (PROJECT / name).read_bytes() == (PROJECT.parents[2] / name).read_bytes()
+        assert (PROJECT / name).read_bytes() == (ROOT / name).read_bytes()
 
 
 def test_the_readme_has_no_link_that_only_works_in_the_repository() -> None:

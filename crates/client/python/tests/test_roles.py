@@ -22,18 +22,17 @@ from quorate_client import (
     AsyncClient,
     Cas,
     Client,
-    ClientError,
     Failed,
     Get,
     GiveRole,
     Grant,
     Holds,
-    IncompleteWarning,
     Key,
     KeyRange,
     LeaseHeldError,
     LeaseRefusedError,
     MissingRightError,
+    NotCommittedError,
     Permission,
     Put,
     Role,
@@ -42,7 +41,6 @@ from quorate_client import (
     TakeRole,
     WriteError,
     allow,
-    lists,
     revoke,
 )
 
@@ -88,7 +86,7 @@ def test_rights_are_proven_and_predict_what_the_ledger_does(net: Net) -> None:
         assert acme.rights_of(Key.read(net.directory / "keys/operator.pem")).budget == 64 << 20
         operations = [Put(b"acme/a", b""), Put(b"acme0", b""), Get(b"prices/a"), Get(b"other"), Cas(b"prices/a", None, b"")]
         operations += [Append(b"orders", b""), Append(b"orders2", b""), Holds(b"prices/a"), Holds(b"acme/a")]
-        committed = [bool(acme.execute([operation])) for operation in operations]
+        committed = [bool(acme.attempt([operation])) for operation in operations]
         assert committed == [rights.may(operation) for operation in operations] and committed.count(True) == 4
         with pytest.raises(MissingRightError, match=r'operation 1 \(Put\): .* lack the right to write the key "beta/a"'):
             acme.execute([Put(b"acme/b", b""), Put(b"beta/a", b"")]).committed()
@@ -96,7 +94,8 @@ def test_rights_are_proven_and_predict_what_the_ledger_does(net: Net) -> None:
         assert 2_000 < acme.rights_of(second).used < 5_000
         with connect(net, "operator") as operator:
             operator.propose([TakeRole(name, second.public)]).committed()
-            assert "the client does not have this role" in str(operator.propose([TakeRole(name, second.public)]))
+            with pytest.raises(NotCommittedError, match="the client does not have this role"):
+                operator.propose([TakeRole(name, second.public)])
         assert [role.name for role in acme.rights_of(second).roles] == ["default"]
 
 
@@ -105,7 +104,7 @@ def test_the_error_of_an_async_write_has_its_key_and_its_outcome(net: Net) -> No
 
     async def write() -> list[Any]:
         async with await AsyncClient.connect(net.directory / "genesis.toml", key=key, timeout=TIMEOUT) as client:
-            async with client.writer() as writer:
+            async with client.writer(stop_on_failure=False) as writer:
                 writes = [writer.put_for("mine/a", "1", 600), writer.put("theirs", "1"), writer.put("mine/b", "1")]
                 results = await asyncio.gather(*writes, return_exceptions=True)
             assert await client.keys("mine/") == [b"mine/a", b"mine/b"]
@@ -114,7 +113,7 @@ def test_the_error_of_an_async_write_has_its_key_and_its_outcome(net: Net) -> No
     before, error, after = asyncio.run(write())
     assert isinstance(error, MissingRightError) and isinstance(error, WriteError) and error.name == b"theirs"
     assert error.outcome.withheld and not error.may_still_commit
-    assert error.outcome.verified.result.operation == 2 and error.outcome.height < min(before.height, after.height)
+    assert error.outcome.operation == Put("theirs", "1") and error.outcome.txid not in (before.outcome.txid, after.outcome.txid)
 
 
 def test_locks_without_the_right_to_lock_or_to_see_the_holder(net: Net) -> None:
@@ -128,40 +127,19 @@ def test_locks_without_the_right_to_lock_or_to_see_the_holder(net: Net) -> None:
         with connect(net, "operator") as operator:
             operator.propose([AddGrant(name, Grant("kv", KeyRange.key(b"\3job"), read=False, write=True))]).committed()
         with holder.lock("job", lasts=600):
-            blind = client.execute([Acquire(b"job", bytes(16), 10_000, b"")])
+            blind = client.attempt([Acquire(b"job", bytes(16), 10_000, b"")])
             assert isinstance(blind, Failed) and (blind.reason, blind.outputs) == ("lease-held", [])
             with pytest.raises(LeaseHeldError, match="held by another process") as held, client.lock("job", wait=0):
                 pass
             assert held.value.by is None
 
 
-def test_the_list_of_a_narrow_reader_says_that_it_is_no_snapshot(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    _, key = register(net, Permission("read", "acme/*"), Permission("write", "acme/*"))
-    with connect(net, key) as acme:
-        acme.execute([Put(b"acme/a", b"1"), Put(b"acme/b", b"2")]).committed()
-        # Only whole blocks could mend a list whose pages are of different moments.
-        read_page = lists._page
-
-        async def after_a_write(reading: AsyncClient, *arguments: Any, **query: Any) -> Any:
-            (await reading.put("acme/a", "1")).committed()
-            return await read_page(reading, arguments[0], await reading._current_height(), **query)
-
-        monkeypatch.setattr(lists, "_PAGE", 1)
-        monkeypatch.setattr(lists, "_page", after_a_write)
-        with pytest.warns(IncompleteWarning, match="roles lack the right to"):
-            mixed = acme.keys("acme/")
-        assert mixed == [b"acme/a", b"acme/b"] and not mixed.is_snapshot
-
-
 def test_kv_works_once_operators_have_added_it(net: Net, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE", str(net.program.with_name("quorate-examples")))
     with running_net(tmp_path, "--registry=closed", options=["--app", "tokens"]) as tokens, contextlib.ExitStack() as clients:
         early, operator = (clients.enter_context(connect(tokens, key)) for key in ("client", "operator"))
-        for call in (lambda: early.put("a", "1"), lambda: early.sign([]), early.writer):
-            with pytest.raises(
-                ClientError, match=r"runs the application 'tokens', not 'kv': use execute_payload\('tokens', …\)$"
-            ):
-                call()
+        with pytest.raises(NotCommittedError, match="Q0414"):
+            early.put("a", "1")
         assert early.applications() == ["tokens", "coord"]
         operator.propose(
             [AddApplication("kv"), *revoke("default", EVERYTHING), *allow("default", Permission("write"))]

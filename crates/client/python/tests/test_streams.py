@@ -1,193 +1,185 @@
-"""Tests how streams handle failing gateways and expiring keys. These tests need no ledger."""
+"""Tests streams of blocks, changes and past writes on a testnet."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from dataclasses import replace
+from concurrent import futures
+from itertools import islice
 from typing import Any
-from weakref import WeakSet
 
-import grpc
 import pytest
-from conftest import example_genesis, within
+from conftest import Net, until
+from relay import Relay
 
-from quorate_client import Block, BlocksError, Change, Delete, Expire, Header, Put, Result, SignedTransaction, Transaction, Trust
-from quorate_client.blocks import Blocks, _Expiries
-from quorate_client.client import StreamIterator, _Loop
-from quorate_client.layout import u8, u32
-from quorate_client.subscriptions import Cursor, Subscription
-from quorate_client.transaction import Operation, payload
-from quorate_client.trust import ProofError
+from quorate_client import (
+    AsyncClient,
+    BlocksError,
+    Cas,
+    Client,
+    Committed,
+    Delete,
+    Entry,
+    Expire,
+    Genesis,
+    IncompleteWarning,
+    Put,
+    Receipt,
+    Trust,
+)
 
-
-def block(height: int, time_ms: int, *operations: Operation) -> Block:
-    """A block with one transaction. The transaction's result says that every key in `operations` already existed."""
-    signed = SignedTransaction(Transaction(bytes(32), bytes(32), 0, height, 0, "kv", payload(operations)), bytes(64))
-    header = Header(bytes(32), 0, height, bytes(32), time_ms, *[bytes(32)] * 5, 1)
-    output = u32(len(operations)) + (u8(0) + u8(1)) * len(operations)
-    return Block(header, ((bytes(32), signed, Result("committed", output)),), (0, 1, 2))
-
-
-def test_keys_expire_unless_they_are_set_again() -> None:
-    expiries = _Expiries()
-
-    def gone(*keys: bytes) -> tuple[Change, ...]:
-        return tuple(Change(key, None, b"", -1, expired=True) for key in keys)
-
-    def set_for(key: bytes, lasts_ms: int) -> list[Operation]:
-        return [Put(key, b""), Expire(key, lasts_ms)]
-
-    assert expiries.follow(block(1, 100, *set_for(b"a", 50), *set_for(b"b", 50), *set_for(b"c", 50), *set_for(b"d", 70))) == ()
-    assert expiries.follow(block(2, 120, *set_for(b"a", 100), Put(b"b", b""), Delete(b"c"))) == ()
-    assert expiries.follow(block(3, 169)) == ()
-    assert expiries.follow(block(4, 170)) == gone(b"d")
-    assert expiries.follow(block(5, 500, *set_for(b"a", 1))) == gone(b"a"), "it expired before this block set it"
-    assert expiries.follow(block(6, 501)) == gone(b"a")
+pytestmark = pytest.mark.filterwarnings("error::quorate_client.IncompleteWarning")
 
 
-def test_expiries_keep_only_current_times_of_watched_keys() -> None:
-    expiries = _Expiries(b"w/")
-    for height in range(1, 200):
-        expiries.follow(block(height, height, Expire(b"w/a", 10_000), Expire(b"other%d" % height, 10_000)))
-        assert len(expiries._order) <= 2
-    assert expiries.follow(block(200, 10_198)) == ()
-    assert [change.key for change in expiries.follow(block(201, 10_199))] == [b"w/a"]
+def test_changes_and_entries_in_order(net: Net, relay: Relay) -> None:
+    genesis = Genesis.read(net.directory / "genesis.toml")
+    # Nothing listens at the first endpoint, so the client must fall back to the others.
+    relay.cut()
+    endpoints = [relay.address, *(member.api for member in genesis.members)]
+    with Client(genesis, key=net.directory / "keys" / "client.pem", endpoints=endpoints) as client:
+        first = client.put("watched", "1")
+        assert isinstance(first, Committed)
+        client.execute([Put(b"watched", b"2"), Put(b"watched", b"3")])
+        client.append("log", "entry")
+        client.delete("watched")
+        client.execute([Delete(b"watched")])
+        last = client.put("end", "")
+        assert isinstance(last, Committed)
+        found, entries, heights = [], [], []
+        for block in client.blocks(first.height):
+            heights.append(block.header.height)
+            found += [change.value for change in block.changes() if change.key == b"watched"]
+            entries += block.appended()
+            if block.header.height == last.height:
+                break
+        assert found == [b"1", b"3", None], "the last change of each transaction; deleting an absent key changes nothing"
+        assert heights == list(range(first.height, last.height + 1))
+        assert [entry for entry in entries if entry.topic == b"log"] == [Entry(b"log", 0, b"entry", entries[0].txid)]
 
 
-def many_puts() -> Block:
-    one = block(1, 1, *(Put(b"%d" % key, b"") for key in range(1_024)))
-    return replace(one, transactions=one.transactions * 16)
+def test_a_waiting_reader_gets_the_next_block(net: Net) -> None:
+    async def run() -> None:
+        async with await AsyncClient.connect(net.directory / "genesis.toml", key=net.directory / "keys" / "client.pem") as client:
+            newest = (await client.block()).header.height
+            blocks = client.blocks(newest + 1)
+            # A cancelled wait must not lose the next block.
+            with pytest.raises(TimeoutError):
+                while True:
+                    async with asyncio.timeout(0.5):
+                        await anext(blocks)
+            waiting = asyncio.ensure_future(anext(blocks))
+            put = await client.put("later", "1")
+            assert isinstance(put, Committed)
+            assert (await waiting).header.height <= put.height
+            blocks.close()
+
+    asyncio.run(run())
 
 
-def test_changes_take_linear_time() -> None:
-    found, begun = many_puts(), time.thread_time()
-    assert len(found.committed()) == 16 * 1_024
-    decoded = time.thread_time()
-    assert len(found.changes()) == 16 * 1_024
-    assert time.thread_time() - decoded < 30 * (decoded - begun)
-
-
-def test_the_last_change_of_a_key_decides_its_place() -> None:
-    found = block(1, 1, Put(b"a", b"1"), Put(b"b", b"1"), Delete(b"a")).changes()
+def test_the_last_change_of_a_key_decides_its_place(client: Client) -> None:
+    found = client.block(client.execute([Put(b"a", b"1"), Put(b"b", b"1"), Delete(b"a")]).height).changes()
     assert [(change.key, change.value) for change in found] == [(b"b", b"1"), (b"a", None)]
 
 
-def test_other_tasks_run_while_a_block_is_decoded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate_client.breaks._TURN_S", 0)
-    found = many_puts()
-
-    async def checked_block(*_: Any) -> Block:
-        return found
-
-    monkeypatch.setattr(Ledger, "checked_block", checked_block)
-
-    async def run() -> set[int]:
-        reading, decoded = asyncio.ensure_future(anext(blocks(Gateway(1)))), set()
-        while not reading.done():
-            decoded.add(len(found._decoded))
-            await asyncio.sleep(0)
-        assert reading.result() is found
-        return decoded
-
-    assert asyncio.run(run()) == set(range(17)), "another task had a turn after each transaction"
-
-
-class Gateway:
-    """A fake gateway whose stream returns `answers` in order, raising any that is an exception."""
-
-    address, invalid_answers, access, mistake = "test", 0, None, None
-
-    def __init__(self, *answers: Any) -> None:
-        self.answers = list(answers)
-
-    def stream(self, *_: Any) -> Any:
-        return self
-
-    def sends_token_next(self, *_: Any) -> bool:
-        return False
-
-    async def read(self) -> Any:
-        answer = self.answers.pop(0) if self.answers else grpc.aio.EOF
-        if isinstance(answer, Exception):
-            raise answer
-        return answer
-
-    def cancel(self) -> None:
-        pass
-
-
-class Ledger:
-    """A stand-in for a client with one gateway, providing just what a stream needs."""
-
-    def __init__(self, gateway: Gateway, timeout: float) -> None:
-        self.gateway, self.timeout, self.trust = gateway, timeout, Trust.of(example_genesis())
-
-    def honest_first(self) -> list[Gateway]:
-        return [self.gateway]
-
-    async def checked_block(self, _: Any, answer: Any, height: int) -> Block:
-        if answer != height:
-            raise ProofError("another block")
-        before = (await self.checked_block(_, height - 1, height - 1)).header.hash if height > 1 else bytes(32)
-        return replace(found := block(height, height), header=replace(found.header, parent=before))
-
-
-def blocks(gateway: Gateway, timeout: float = 10) -> Blocks:
-    ledger: Any = Ledger(gateway, timeout)
-    return Blocks(ledger, 1)
-
-
-def unavailable() -> grpc.aio.AioRpcError:
-    empty = grpc.aio.Metadata()
-    return grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, empty, empty, "the members change")
-
-
-def test_a_loop_goes_on_after_an_error() -> None:
-    loop = _Loop()
-    stream = StreamIterator(loop, blocks(Gateway(1, 7, 2, 3, 8)))
-    heights = []
-    for errors in (1, 2):
-        with pytest.raises(BlocksError, match=f"no gateway sends block {2 * errors}: test: another block"):
-            for found in stream:
-                heights.append(found.header.height)
-    assert heights == [1, 2, 3]
-    stream.close()
-    assert list(stream) == []
-    loop.close()
-
-
-def test_a_change_of_the_members_is_no_error() -> None:
+def test_cancelled_waits_and_closing_lose_no_change(net: Net) -> None:
     async def run() -> None:
-        stream = blocks(Gateway(1, grpc.aio.EOF, unavailable(), unavailable(), 2))
-        assert [(await anext(stream)).header.height for _ in range(2)] == [1, 2]
-        begun = time.monotonic()
-        with pytest.raises(BlocksError, match="it ended the stream"):
-            await anext(blocks(Gateway(), timeout=0.5))
-        within(5, begun, "the end of an empty stream")
+        async with await AsyncClient.connect(**net.options()) as client, asyncio.timeout(60):
+            changes, found = await client.watch("cancelled").begin(), []
+
+            async def write() -> None:
+                for number in range(20):
+                    await client.put("cancelled", str(number))
+
+            writing = asyncio.create_task(write())
+            while len(found) < 20:
+                waiting = asyncio.ensure_future(anext(changes))
+                await asyncio.wait([waiting], timeout=0.001)
+                if not waiting.cancel():
+                    found.append(int(waiting.result()[1].value))
+                    if len(found) % 7 == 0:
+                        changes.close()
+            await writing
+            assert found == list(range(20))
 
     asyncio.run(run())
 
 
-def test_a_stream_that_falls_behind_leaves_the_subscription_and_returns(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate_client.subscriptions._KEPT_BYTES", 10_000)
-    opened: list[int] = []
+def test_a_watch_and_a_write_outlast_an_outage_within_the_timeout(net: Net, relay: Relay) -> None:
+    with Client(**net.options(endpoints=[relay.address])) as far, futures.ThreadPoolExecutor(2) as pool:
+        changes = far.watch("brief")
+        relay.cut()
+        change, write = pool.submit(next, changes), pool.submit(far.put, "brief", "during")
+        assert not futures.wait([change, write], timeout=0.5).done
+        relay.restore()
+        assert change.result(60)[1].txid == write.result(60).txid
 
-    class Endless(Gateway):
-        def stream(self, *arguments: Any) -> Any:
-            opened.append(arguments[1].from_height)
-            return Gateway(*range(opened[-1], 100))
 
-    async def run() -> None:
-        ledger: Any = Ledger(Endless(), 10)
-        shared = WeakSet[Subscription]()
-        quick, slow = Cursor(ledger, 1, shared), Cursor(ledger, 1, shared)
-        for cursor in (quick, slow):
-            assert [(await cursor.next()).header.height for _ in range(30)] == list(range(1, 31))
-            assert [len(one.blocks) for one in shared] == [5]
-        first, second = asyncio.ensure_future(quick.next()), asyncio.ensure_future(slow.next())
-        await asyncio.sleep(0)
-        first.cancel()
-        assert await second is await quick.next() and opened == [1, 1]
+def test_a_loop_goes_on_after_an_outage(net: Net, client: Client, relay: Relay) -> None:
+    with Client(**net.options(endpoints=[relay.address], timeout=3)) as far:
+        changes = far.watch("outage", client.put("outage", "before").height)
+        assert next(changes)[1].value == b"before"
+        relay.cut()
+        client.put("outage", "during")
+        with pytest.raises(BlocksError, match=relay.address):
+            next(changes)
+        relay.restore()
+        far.execute([Put(b"outage", b"after")], timeout=60)
+        assert [change.value for _, change in islice(changes, 2)] == [b"during", b"after"]
+        changes.close()
+        assert list(changes) == []
 
-    asyncio.run(run())
+
+def test_a_resumed_watch_reports_an_expiry_or_says_that_it_may_not(client: Client) -> None:
+    while True:
+        client.put_for("w/dead", "", 1.5)
+        for _ in range(3):
+            client.put("other", "")
+        start = client.put("w/start", "").height
+        if client.value("w/dead") is not None:
+            break
+    until(lambda: client.value("w/dead") is None)
+    client.put("w/dead", "back")
+
+    def seen(count: int, **options: Any) -> tuple[list[tuple[bytes, bool]], bool]:
+        changes = client.watch("w/", start, **options)
+        found = [(change.key, change.expired) for _, change in islice(changes, count)]
+        changes.close()
+        return found, changes.may_miss_expiries
+
+    every = [(b"w/start", False), (b"w/dead", True), (b"w/dead", False)]
+    assert seen(3) == (every, False)
+    with pytest.warns(IncompleteWarning, match=f"may miss the expiry of keys that were set before block {start - 2}"):
+        assert seen(2, look_back=2) == (every[::2], True)
+    assert seen(3, look_back=start) == (every, False)
+    assert seen(2, look_back=0) == (every[::2], True)
+
+    live = client.watch("w/")
+    client.put("w/live", "")
+    assert (next(live)[1].key, live.may_miss_expiries) == (b"w/live", False)
+
+
+def test_who_wrote_what(net: Net) -> None:
+    genesis = Genesis.read(net.directory / "genesis.toml")
+    with Client(genesis, key=net.directory / "keys" / "client.pem") as ledger:
+        ledger.put("priced", "1").committed()
+        ledger.execute([Cas(b"priced", b"1", b"2"), Expire(b"priced", 1)]).committed()
+        ledger.put_if_absent("unpriced", "1").committed()
+        while ledger.value("priced") is not None:
+            time.sleep(0.02)
+        ledger.execute([Put(b"priced", b"3")]).committed()
+        ledger.delete("priced").committed()
+        every = list(ledger.history("priced"))
+        assert [one.how for one in every] == ["delete", "put", "expire", "cas", "put"]
+        assert [one.value for one in every] == [None, b"3", None, b"2", b"1"]
+        assert [one.created for one in every] == [False, True, False, False, True]
+        assert ledger.names([every[0].sender, bytes(32)]) == {every[0].sender: "client"}
+        for position, one in enumerate(every):
+            assert list(ledger.history("priced", before=(one.height, one.index))) == every[position + 1 :]
+
+        for entry in ("a", "b", "c"):
+            ledger.append("told", entry).committed()
+        told = list(ledger.topic_history("told"))
+        assert [(one.place, one.value) for one in told] == [(2, b"c"), (1, b"b"), (0, b"a")]
+        assert list(ledger.topic_history("told", before=1)) == told[2:]
+        outcome = ledger.outcome(told[0].txid).committed()
+        assert Receipt.from_json(outcome.receipt.to_json()).verify(Trust.of(genesis)).height == told[0].height
