@@ -127,13 +127,14 @@ class Following(Stream[_Item]):
         return True
 
     async def __anext__(self) -> _Item:
-        item = self._found.popleft() if self._found else await super().__anext__()
+        item = await super().__anext__()
         self._down_at = None
         return item
 
     async def _prepare(self) -> None:
         if self._start is None:
-            self._start = await self._link.result(_native.newest(self._link.connection)) + 1
+            newest = await self._link.result(_native.newest(self._link.connection))
+            self._start = self._start or newest + 1
 
     async def begin(self) -> Self:
         """Chooses the block at which the stream starts, and begins to read it."""

@@ -231,8 +231,7 @@ class Client:
         run(held.take(wait))
         try:
             yield held
-            if not held.holds():
-                raise run(held._lost("was lost before the body ended"))
+            run(held._check_kept())
         finally:
             run(held.give_back())
 

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
 import time
 from collections.abc import AsyncIterator, Callable
 
@@ -75,6 +76,19 @@ class Held:
         self.name, self.fence = name, 0
         self._link, self._connection = link, link.connected_now()
         self._lease = _native.Lease(self._connection, name, lasts, about)
+        self._process, self._has_lapsed = os.getpid(), False
+
+    def _seconds_left(self) -> float:
+        """A holder that was told to stop stays stopped, even if a late renewal commits."""
+        is_renewed = self._connection is self._link.current and not self._has_lapsed
+        left = self._lease.seconds_left() if is_renewed else 0.0
+        self._has_lapsed = bool(self.fence) and not left
+        return left
+
+    async def _check_kept(self) -> None:
+        """Raises if the body has not had the lease to its end. A forked child never had it."""
+        if not self.holds() and self._process == os.getpid():
+            raise await self._lost("was lost before the body ended")
 
     @property
     def until(self) -> float:
@@ -82,11 +96,11 @@ class Held:
 
         Each suspension of the machine makes this time earlier. Except on Linux, so does a wall clock that is set forward.
         """
-        return time.monotonic() + self._lease.seconds_left()
+        return time.monotonic() + self._seconds_left()
 
     def holds(self) -> bool:
         """Whether the holder may still rely on the lease, according to this machine's clock."""
-        return self._lease.seconds_left() > 0
+        return self._seconds_left() > 0
 
     @property
     def guard(self) -> Guard:
@@ -94,7 +108,8 @@ class Held:
         return Guard(self.name, self.fence)
 
     async def _lost(self, what: str) -> LeaseLostError:
-        return LeaseLostError(await self._explained(f"{self.name!r} {what}: {self._lease.why_lost()}"))
+        why = self._lease.why_lost() if self._connection is self._link.current else "the client has closed its connections"
+        return LeaseLostError(await self._explained(f"{self.name!r} {what}: {why}"))
 
     async def _explained(self, message: str) -> str:
         """If the gateways refuse the key, adds what has ended its right to send."""
@@ -119,7 +134,7 @@ class Held:
             raise
         if fence is None:
             raise LeaseHeldError(self.name, holder)
-        self.fence = fence
+        self.fence, self._has_lapsed = fence, False
 
     async def keep(self, renewed: Callable[[float], None]) -> None:
         """Waits until the lease is lost. Calls `renewed` with the present deadline now and then."""
@@ -160,8 +175,7 @@ async def lock(link: Link, name: bytes, lasts: float, about: str, wait: float | 
             finally:
                 watching.cancel()
         # A body that has blocked the event loop could not be cancelled.
-        if not held.holds():
-            raise await held._lost("was lost before the body ended")
+        await held._check_kept()
     except TimeoutError:
         if not limit.expired():
             raise

@@ -15,8 +15,8 @@ from .options import Options
 from .trust import Trust
 
 _Found = TypeVar("_Found")
-# Held during a fork, so that no connection opens meanwhile.
-_LOCK = threading.RLock()
+# Held during a fork, so that no connection opens and no stream moves meanwhile.
+LOCK = threading.RLock()
 _links: WeakSet[Link] = WeakSet()
 _pauses: list[_native.Pause] = []
 
@@ -37,7 +37,7 @@ class Link:
     def connection(self) -> _native.Connection:
         if (connection := self.current) is not None:
             return connection
-        with _LOCK:
+        with LOCK:
             if self.is_closed:
                 raise ClientError("the client was closed")
             if self.current is None:
@@ -110,7 +110,7 @@ class Link:
 
     def disconnect(self) -> None:
         """Ends all calls. The next one connects again."""
-        with _LOCK:
+        with LOCK:
             self.learn()
             connection, self.current = self.current, None
         if connection is not None:
@@ -122,13 +122,13 @@ class Link:
 
 
 def _before_fork() -> None:
-    _LOCK.acquire()
+    LOCK.acquire()
     _pauses.extend(connection.pause() for link in list(_links) if (connection := link.current) is not None)
 
 
 def _after_fork() -> None:
     _pauses.clear()
-    _LOCK.release()
+    LOCK.release()
 
 
 def _in_child() -> None:

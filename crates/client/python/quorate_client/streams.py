@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from . import _native
-from .link import Link
+from .errors import QuorateError
+from .link import LOCK, Link
 from .waiting import run
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ class Stream(ABC, Generic[_Item]):
         """Puts the items of a page into `_found`, and notes the place."""
 
     async def _prepare(self) -> None:
-        """Runs before the stream opens."""
+        """Runs before each page."""
         return
 
     async def _outlasts(self, error: Exception) -> bool:
@@ -42,36 +43,49 @@ class Stream(ABC, Generic[_Item]):
         return False
 
     async def _ask(self) -> _native.Call[Any]:
-        if self._source is None or self._source[0] is not self._link.current:
-            await self._prepare()
-            connection = await self._link.connected()
-            self._source, self._call = (connection, self._open(connection)), None
-        if self._call is None:
-            self._call = self._source[1].page()
-        return self._call
+        await self._prepare()
+        connection = await self._link.connected()
+        # Here and in `_take`, `_source` is unset while a page could get lost. So if the handler of a signal raises,
+        # the stream opens again at its last place.
+        with LOCK:
+            source, self._source = self._source, None
+            if source is None or source[0] is not connection:
+                source, self._call = (connection, self._open(connection)), None
+            call = self._call = self._call or source[1].page()
+            self._source = source
+        return call
+
+    def _take(self, call: _native.Call[Any]) -> None:
+        """Accepts the page of a call that has ended, unless another thread or task has done so."""
+        with LOCK:
+            if self._call is not call:
+                return
+            self._call, source, self._source = None, self._source, None
+            try:
+                self._accept(call.result())
+            except QuorateError:
+                self._source = source
+                raise
+            self._source = source
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> _Item:
         """Waits for the next item. It is safe to ask again after an error or a cancelled wait."""
-        while not self._found:
+        while True:
+            try:
+                return self._found.popleft()
+            except IndexError:
+                pass
             if self._is_over:
                 raise StopAsyncIteration
             await self._link.wait(call := await self._ask())
-            if self._call is call:
-                self._call, source, self._source = None, self._source, None
-                try:
-                    page = call.result()
-                except Exception as error:
-                    self._source = source
-                    if await self._outlasts(error):
-                        continue
+            try:
+                self._take(call)
+            except QuorateError as error:
+                if not await self._outlasts(error):
                     raise
-                # After Ctrl-C in between, the stream opens again at its last place.
-                self._accept(page)
-                self._source = source
-        return self._found.popleft()
 
     def _release(self) -> None:
         call, self._call, self._source = self._call, None, None
@@ -125,8 +139,10 @@ class StreamIterator(Iterator[_Item]):
         return getattr(self._stream, "complete_from", None)
 
     def __next__(self) -> _Item:
-        if self._found:
+        try:
             return self._found.popleft()
+        except IndexError:
+            pass
         try:
             return run(self._stream.__anext__())
         except StopAsyncIteration:

@@ -77,13 +77,19 @@ class _Dispatcher:
 
     def _serve(self) -> None:
         while True:
-            wake(map(self._waiting.pop, self._mailbox.take()))
+            wake(future for number in self._mailbox.take() if (future := self._waiting.pop(number, None)) is not None)
 
-    def ended(self, call: _native.Call[Any]) -> asyncio.Future[None]:
+    async def ended(self, call: _native.Call[Any]) -> None:
         number = next(self._numbers)
         future = self._waiting[number] = asyncio.get_running_loop().create_future()
         call.notify(self._mailbox, number)
-        return future
+        try:
+            await future
+        except asyncio.CancelledError:
+            # A stream's call may outlast any number of waits.
+            self._waiting.pop(number, None)
+            call.forget(number)
+            raise
 
 
 _dispatchers: list[_Dispatcher] = []
@@ -91,7 +97,7 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_dispatchers.clear)
 
 
-def ended(call: _native.Call[Any]) -> asyncio.Future[None]:
+def ended(call: _native.Call[Any]) -> Coroutine[Any, Any, None]:
     if not _dispatchers:
         _dispatchers.append(_Dispatcher())
     return _dispatchers[0].ended(call)

@@ -51,7 +51,8 @@ class WriteQueue:
         self._pending: dict[int, tuple[Handle, bytes, bool, int]] = {}
         self._bytes, self._is_open = 0, True
         self._stopped_by: Exception | None = None
-        self._lock = threading.Lock()
+        # The handler of a signal may close the writer in the middle of a write.
+        self._lock = threading.RLock()
         self._changed = threading.Condition(self._lock)
         self._waiting: list[asyncio.Future[None]] = []
         threading.Thread(target=self._serve, name="quorate-writer", daemon=True).start()

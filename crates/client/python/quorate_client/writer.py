@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator
@@ -50,10 +51,14 @@ class PendingWrite(_Pending, Future[Written]):
         self.set_running_or_notify_cancel()
 
     def _set(self, result: Written | WriteError) -> list[asyncio.Future[None]]:
-        if isinstance(result, WriteError):
-            self.set_exception(result)
-        else:
-            self.set_result(result)
+        try:
+            if isinstance(result, WriteError):
+                self.set_exception(result)
+            else:
+                self.set_result(result)
+        except BaseException:
+            # A future passes on what is no `Exception`, such as `SystemExit`. The other writes still need this thread.
+            logging.getLogger("concurrent.futures").exception("exception calling callback for %r", self)
         return []
 
     def result(self, timeout: float | None = None) -> Written:

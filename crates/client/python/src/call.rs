@@ -142,6 +142,13 @@ impl Call {
         }
     }
 
+    /// Undoes `notify`.
+    fn forget(&self, number: u64) {
+        if !self.is_done() {
+            lock(&self.slot.waiters).mailboxes.retain(|(_, other)| *other != number);
+        }
+    }
+
     fn cancel(&self) {
         if !self.is_done() {
             self.task.abort();

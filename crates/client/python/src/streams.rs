@@ -41,7 +41,8 @@ impl Watch {
     }
 }
 
-/// A page has the items, the next height, and the words for a gap in the expiries.
+/// A page has the items, the next height, the words for a gap in the expiries, and whether these are hearsay. It may
+/// have no item, so that Python keeps up with the place of a quiet watch.
 impl Source for Watch {
     fn page(&mut self) -> BoxFuture<'_, Result<Boxed, Failure>> {
         Box::pin(async {
@@ -61,7 +62,7 @@ impl Source for Watch {
                         changes.into_iter().filter(Change::is_expiry).map(|change| self.mark(change));
                     items.push(Box::new(Block(block, expired.collect())));
                 } else {
-                    size += changes.len();
+                    size += PAGE / 64 + changes.len();
                     items.extend(
                         changes.into_iter().map(|change| Box::new((height, self.mark(change))) as Boxed),
                     );

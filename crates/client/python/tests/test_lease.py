@@ -85,3 +85,9 @@ def test_a_lease_shorter_than_the_clock_error_is_refused(net: Net) -> None:
         client.lock("short", lasts=1),
     ):
         pass
+
+
+def test_a_lock_is_lost_once_its_client_closes_its_connections(client: Client) -> None:
+    with pytest.raises(LeaseLostError, match="closed its connections"), client.lock("suspended") as held:
+        assert held.holds() and client.suspend()
+        assert not held.holds()

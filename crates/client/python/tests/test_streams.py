@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import sys
 import time
 from concurrent import futures
 from itertools import islice
@@ -183,3 +185,46 @@ def test_who_wrote_what(net: Net) -> None:
         assert list(ledger.topic_history("told", before=1)) == told[2:]
         outcome = ledger.outcome(told[0].txid).committed()
         assert Receipt.from_json(outcome.receipt.to_json()).verify(Trust.of(genesis)).height == told[0].height
+
+
+@pytest.fixture(scope="module")
+def long_topic(net: Net) -> int:
+    """Fills the topic `long`, and returns its length."""
+    with Client(**net.options()) as client, client.writer() as writer:
+        for number in range(6_000):
+            writer.append("long", str(number))
+    return 6_000
+
+
+@pytest.mark.parametrize("kind", [KeyboardInterrupt, TimeoutError])
+def test_an_exception_at_any_step_of_a_stream_loses_no_page(client: Client, long_topic: int, kind: type[BaseException]) -> None:
+    """The handler of a signal can raise after any call. Only an item that is being returned may then get lost."""
+    steps = 0
+
+    def interrupt(frame: Any, event: str, function: Any) -> None:
+        nonlocal steps
+        if event == "c_return" and function.__name__ in ("page", "result") and frame.f_code.co_name in ("_ask", "_take"):
+            steps += 1
+            if steps in (3, 5, 9):
+                raise kind
+
+    entries, found = client.iter_entries("long"), []
+    while len(found) < long_topic:
+        with contextlib.suppress(kind):
+            sys.setprofile(interrupt)
+            try:
+                found.append(next(entries).place)
+            finally:
+                sys.setprofile(None)
+    assert found == list(range(long_topic)) and steps > 5
+
+
+def test_threads_that_share_a_stream_get_each_item_once(client: Client, long_topic: int) -> None:
+    entries, usual = client.iter_entries("long"), sys.getswitchinterval()
+    sys.setswitchinterval(1e-5)
+    try:
+        with futures.ThreadPoolExecutor(4) as pool:
+            shares = list(pool.map(lambda _: [entry.place for entry in entries], range(4)))
+    finally:
+        sys.setswitchinterval(usual)
+    assert sorted(place for share in shares for place in share) == list(range(long_topic))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import pickle
+import sys
 import threading
 from collections.abc import Iterator
 from concurrent import futures
@@ -291,3 +292,11 @@ def test_a_cancelled_body_gives_up_what_is_not_in_flight(net: Net, relay: Relay)
             assert (await client.append("cancelled", "")).outputs[0].index == len(written)
 
     asyncio.run(run())
+
+
+def test_a_callback_that_exits_stops_no_other_write(net: Net, relay: Relay) -> None:
+    with Client(**net.options(endpoints=[relay.address])) as client, client.writer() as writer:
+        relay.cut()
+        writer.put("exit", "1").add_done_callback(lambda _: sys.exit(1))
+        relay.restore()
+        assert writer.put("exit", "2").result(timeout=60).existed

@@ -57,7 +57,7 @@ impl TopicHistory {
     ///
     /// # Errors
     /// If no gateway can be reached, none sends a valid answer, or a block is still
-    /// [on its way](ClientError::is_on_its_way).
+    /// [on its way](ClientError::is_on_its_way). Also if fewer than f + 1 gateways confirm that older blocks are gone.
     pub async fn next(&mut self) -> Result<Option<PastWrite>, ClientError> {
         loop {
             if let Some(write) = self.found.pop_front() {

@@ -2,6 +2,7 @@
 
 use super::waiting::{MIN_POLL_INTERVAL, POLL_INTERVAL, until_free};
 use super::{Candidate, LeaseError, LeaseGuard, RENEWALS, Taken};
+use crate::error::ClientError;
 use quorate_types::{ErrorCode, Lease};
 use std::time::Instant;
 use tokio::time::{sleep, timeout_at};
@@ -37,7 +38,11 @@ impl Candidate {
             let (waited, failure) = match self.take().await {
                 Ok(Taken::Held(held)) if held.until() > Instant::now() => return Ok(Ok(self.keep(held))),
                 // The answer came too late to rely on the lease. The next `take` renews it.
-                Ok(Taken::Held(_)) => (before(end, sleep(MIN_POLL_INTERVAL)).await, Ok(None)),
+                Ok(Taken::Held(_)) => {
+                    let late =
+                        ClientError::Unreachable("the lease was granted too late to rely on it".into());
+                    (before(end, sleep(MIN_POLL_INTERVAL)).await, Err(late.into()))
+                }
                 Ok(Taken::By { lease, left }) => {
                     (before(end, self.wait(lease.clone(), left)).await, Ok(Some(lease)))
                 }
