@@ -128,10 +128,17 @@ class AgentKey:
 def passphrase_for(text: str, name: str | Path, given: str | None) -> str | None:
     """The passphrase for a key file with this text."""
     if given is not None or "ENCRYPTED PRIVATE KEY" not in text:
+        if given is not None and not isinstance(given, str):
+            raise InputError(f"the passphrase must be str, not {type(given).__name__}")._coded(BAD_KEY)
         return given
     if not (path := os.environ.get("QUORATE_PASSPHRASE_FILE")):
-        raise KeyFileError(f"{name} is encrypted: read it with passphrase=, or set QUORATE_PASSPHRASE_FILE")
-    return read_text(path, KeyFileError).partition("\n")[0]
+        how = "pass passphrase= to `read_key` or `ReaderKey.read`, or set QUORATE_PASSPHRASE_FILE"
+        raise KeyFileError(f"{name} is encrypted: {how}")
+    try:
+        return read_text(path, KeyFileError).partition("\n")[0]
+    except OSError as error:
+        # The variable may hold the passphrase itself, so the error does not quote it.
+        raise KeyFileError(f"QUORATE_PASSPHRASE_FILE must name a file with the passphrase: {error.strerror}") from None
 
 
 def read_key(path: str | Path, passphrase: str | None = None) -> Key | AgentKey:

@@ -13,7 +13,7 @@ from .errors import UNREADABLE_PROOF, ProofError
 from .files import read_text, text_from
 from .sealed import Kind, ledger_ids
 from .transaction import Free, Lease, Result, SignedTransaction
-from .trust import Certificate, Handover, Header, ProvenState, Trust
+from .trust import Certificate, Handover, Header, ProvenState, Trust, root_of
 
 
 def _unreadable(why: str) -> ProofError:
@@ -84,7 +84,7 @@ class Receipt(_WithHandovers):
 
     def verify(self, trust: Trust) -> Verified:
         """Checks the receipt. Raises `ProofError` if a check fails."""
-        return trust._root.verify(self, ())
+        return root_of(trust).verify(self, ())
 
 
 @dataclass(frozen=True)
@@ -107,7 +107,7 @@ class Expiry(_WithHandovers):
 
     def verify(self, trust: Trust) -> VerifiedExpiry:
         """Checks the proof. Raises `ProofError` if a check fails."""
-        return trust._root.verify(self, ())
+        return root_of(trust).verify(self, ())
 
 
 @dataclass(frozen=True)
@@ -142,7 +142,7 @@ class Disclosure(_Portable):
 
         sealed_on: The ids of further ledgers on which the value may have been sealed, as before a reopening.
         """
-        return trust._root.verify(self, ledger_ids(sealed_on))
+        return root_of(trust).verify(self, ledger_ids(sealed_on))
 
     def to_json(self) -> str:
         """The text of a file, which `from_json` reads. Whoever has it can read the value."""
@@ -175,7 +175,7 @@ class StateProof(_WithHandovers):
 
     def verify(self, trust: Trust) -> VerifiedState:
         """Checks the proof. Raises `ProofError` if a check fails."""
-        return trust._root.verify(self, ())
+        return root_of(trust).verify(self, ())
 
 
 @dataclass(frozen=True)
@@ -188,7 +188,7 @@ class RightsProof(_WithHandovers):
 
     def verify(self, trust: Trust) -> KeyRights:
         """Checks the proof. Raises `ProofError` if a check fails."""
-        return trust._root.verify(self, ())
+        return root_of(trust).verify(self, ())
 
 
 Proof = Union[Receipt, Expiry, StateProof, RightsProof, Disclosure]

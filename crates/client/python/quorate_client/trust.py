@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from . import _native
+from .errors import BAD_INPUT, InputError
 from .genesis import Genesis, Member
 
 
@@ -105,6 +106,8 @@ class Trust:
 
     @classmethod
     def of(cls, genesis: Genesis) -> Trust:
+        if not isinstance(genesis, Genesis):
+            raise InputError(f"`Trust.of` needs the result of `Genesis.read`, not {type(genesis).__name__}")._coded(BAD_INPUT)
         return cls(genesis, (MemberSet(0, genesis.faults, genesis.members, genesis.standby),))
 
     @property
@@ -212,5 +215,11 @@ class ProvenState:
         """Verifies that each of `keys` has the value at the same position in `leaves`. Returns the
         members that signed the block.
         """
-        trust._root.check_state(self, keys)
+        root_of(trust).check_state(self, keys)
         return trust.signers(self.certificate)
+
+
+def root_of(trust: Trust) -> _native.Root:
+    if not isinstance(trust, Trust):
+        raise InputError(f"a proof needs `Trust.of(Genesis.read(path))`, not {type(trust).__name__}")._coded(BAD_INPUT)
+    return trust._root

@@ -305,6 +305,12 @@ def test_a_forged_answer_raises_a_proof_error(net: Net) -> None:
             server.stop(0).wait()
 
 
+def test_a_path_in_place_of_the_trust_root_is_an_input_error(client: Client) -> None:
+    for mistake in (client.prove("a").verify, Trust.of):
+        with pytest.raises(InputError, match=r"Genesis\.read"):
+            mistake("genesis.toml")
+
+
 def test_each_kind_of_proof_is_saved_and_verified(net: Net, tmp_path: Path) -> None:
     reader, path = ReaderKey.generate(), tmp_path / "proof.json"
     with connect(net, valid_for=0.2) as late, connect(net) as client:

@@ -144,3 +144,7 @@ def test_an_encrypted_key_opens_with_its_passphrase(tmp_path: Path, monkeypatch:
     with pytest.raises(KeyFileError, match="passphrase") as raised:
         Key.read(path, "open barley")
     assert "barley" not in str(raised.value)
+    monkeypatch.setenv("QUORATE_PASSPHRASE_FILE", "open sesame")
+    with pytest.raises(KeyFileError, match="QUORATE_PASSPHRASE_FILE must name a file") as raised:
+        Key.read(path)
+    assert "sesame" not in str(raised.value)
