@@ -79,11 +79,13 @@ impl Shared {
     }
 }
 
+type Running = (Arc<Shared>, oneshot::Sender<()>);
+
 /// Connects at its first call. Closing or dropping it ends all calls and connections.
 #[pyclass(frozen, module = "quorate_client._native")]
 pub(crate) struct Connection {
     pub(crate) runtime: OfProcess<Handle>,
-    running: OfProcess<Mutex<Option<(Arc<Shared>, oneshot::Sender<()>)>>>,
+    running: OfProcess<Mutex<Option<Running>>>,
 }
 
 #[derive(FromPyObject)]
