@@ -84,7 +84,7 @@ def member(ledger, other):
 
 def in_parallel(attempt, cases):
     # All mocks share one interpreter. On a busy machine, more clients would outlast the 2 s that a start allows.
-    with ThreadPoolExecutor(4) as pool:
+    with ThreadPoolExecutor(2) as pool:
         return dict(zip(cases, pool.map(attempt, cases), strict=True))
 
 
