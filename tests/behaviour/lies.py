@@ -26,9 +26,7 @@ def paths(descriptor: Any) -> Iterator[tuple[Any, ...]]:
 
 
 def all_fields() -> set[str]:
-    # Until 0.6: only the SDKs of release 0.4 call `ReadSigned`.
-    methods = [method for method in SERVICE.methods if method.name != "ReadSigned"]
-    return {name_of(path[-1]) for method in methods for path in paths(method.output_type)}
+    return {name_of(path[-1]) for method in SERVICE.methods for path in paths(method.output_type)}
 
 
 @dataclass(frozen=True)

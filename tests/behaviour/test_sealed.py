@@ -26,9 +26,9 @@ from quorate_client import (
 from quorate_client import public_key_to_text as qpk
 
 import wire
-from driver import SDKS, in_parallel
+from driver import SDKS
 from forging import fit
-from gateway import Gateways, request_of
+from gateway import Gateways
 from layouts import (
     digest,
     kv_key,
@@ -45,6 +45,7 @@ from layouts import (
 )
 from ledger import DETACHED_BYTES, ROOT
 from sealing import Context
+from test_agreed import in_parallel, request_of
 from test_signers import Watched
 
 pytestmark = pytest.mark.parametrize("call", SDKS, indirect=True)

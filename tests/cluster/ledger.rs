@@ -16,7 +16,6 @@ mod lost_rights;
 mod many_clients;
 mod narrow_readers;
 pub(crate) mod outcomes;
-mod pages;
 pub(crate) mod proxy;
 mod readers;
 mod reads;

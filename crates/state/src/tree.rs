@@ -29,7 +29,6 @@ mod page;
 mod pages;
 mod prefetch;
 mod row;
-mod sharing;
 pub(crate) mod sweep;
 
 use merkle::{Change, Replaced};

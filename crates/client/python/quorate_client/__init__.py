@@ -51,7 +51,6 @@ from .errors import (
     ReadDeniedError,
     RemovedError,
     SignerError,
-    StateGoneError,
     TooOldError,
 )
 from .genesis import Genesis, GenesisError, Member
@@ -259,7 +258,6 @@ __all__ = [
     "SignedTransaction",
     "Signer",
     "SignerError",
-    "StateGoneError",
     "StatePath",
     "StateProof",
     "StreamIterator",

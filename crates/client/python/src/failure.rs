@@ -126,8 +126,7 @@ impl From<&ClientError> for Failure {
             E::Signer(_) => "SignerError",
             E::BadAnswer { .. } | E::NotExpired(_) => "ProofError",
             E::MayNotRead(_) => "ReadDeniedError",
-            E::TooOld(_) | E::NotAgreed(_) => "TooOldError",
-            E::StateGone(_) => "StateGoneError",
+            E::TooOld(_) => "TooOldError",
             E::Pruned(_) => "RemovedError",
             _ => "ClientError",
         };

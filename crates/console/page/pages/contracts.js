@@ -1,12 +1,12 @@
 // The list of contracts, or how to deploy the first.
 
 import { h } from "../ui/dom.js";
-import { button, card, heading, table } from "../ui/parts.js";
+import { button, card, heading, reported, table, verified } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
 import { number, shortHash, size } from "../ui/words.js";
 import { contractState } from "./contract.js";
-import { listTag, listWarning, readList } from "./lists.js";
+import { currentOrProven, outOfDate } from "./subjects.js";
 
 const FIRST_STEPS = [
   "rustup target add wasm32-unknown-unknown",
@@ -15,11 +15,10 @@ const FIRST_STEPS = [
   `quorate contract call tokens '{"issue":{"amount":100}}'`,
 ];
 
-/** @param {import("../ui/dom.js").Child} tag */
-const noneCard = (tag) =>
+const noneCard = () =>
   card(
     "No contracts yet",
-    tag,
+    reported(),
     h(
       "div.prose",
       null,
@@ -41,8 +40,8 @@ const noneCard = (tag) =>
     ),
   );
 
-/** @param {(import("../sdk/index.js").ContractRecord & { name: string })[]} contracts @param {import("../ui/dom.js").Child} tag */
-function listCard(contracts, tag) {
+/** @param {(import("../sdk/index.js").ContractRecord & { name: string })[]} contracts */
+function listCard(contracts) {
   const rows = contracts.map(({ name, module, deployed, paused }) => ({
     key: name,
     href: to.contract(name),
@@ -54,12 +53,17 @@ function listCard(contracts, tag) {
       contractState(paused),
     ],
   }));
-  return card("Deployed", tag, table("contracts", ["Name", "SHA-256", "Size", "Deployed in", "State"], rows));
+  return card(
+    "Deployed",
+    verified("Each verified"),
+    table("contracts", ["Name", "SHA-256", "Size", "Deployed in", "State"], rows),
+    h("footer", null, "Each contract above is proven, but a replica could leave one out."),
+  );
 }
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
 export function contractsPage({ live: { ledger }, signal }) {
-  const task = new Task(() => readList((options) => ledger.contracts(options), signal));
+  const task = new Task(() => currentOrProven((options) => ledger.contracts(options), signal));
   const view = () => [
     heading("Contracts", "A contract is code that operators deploy, and that every replica runs.", {
       after: h(
@@ -68,9 +72,9 @@ export function contractsPage({ live: { ledger }, signal }) {
         button("Read again", () => task.run()),
       ),
     }),
-    task.show("the contracts", (list) => [
-      listWarning(list),
-      list.found.contracts.length > 0 ? listCard(list.found.contracts, listTag(list)) : noneCard(listTag(list)),
+    task.show("the contracts", ({ found, whyNotCurrent }) => [
+      found.guarantee !== "current" && outOfDate(whyNotCurrent),
+      found.contracts.length > 0 ? listCard(found.contracts) : noneCard(),
     ]),
   ];
   return { title: "Contracts", section: "Contracts", view };

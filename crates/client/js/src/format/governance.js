@@ -136,7 +136,7 @@ export function decodeMembersPayload(payload) {
 }
 
 /** @param {Reader} reader */
-export function readApprovals(reader) {
+function readApprovals(reader) {
   return {
     proposer: reader.fixed(32),
     untilMs: reader.u64(),

@@ -77,7 +77,7 @@ export async function roles(sdk, file, expect) {
   const keys = [
     format.applicationKey("kv"),
     format.roleKey(role),
-    Uint8Array.of(...format.grantsKey(role), ...format.encodeGrant(grant)),
+    format.grantKey(role, grant),
     format.clientRolesKey(key),
     format.usageKey(key),
   ];

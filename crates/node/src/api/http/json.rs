@@ -15,7 +15,6 @@ mod leases;
 mod lists;
 mod members;
 mod outputs;
-mod paging;
 pub(crate) mod problem;
 mod proofs;
 mod roles;

@@ -3,7 +3,7 @@
 use crate::commands::operate::role::show::ClientRoles;
 use crate::governance::Rights;
 use crate::governance::documents::ProposalEntry;
-use crate::schema::{Document, Time, Unproven};
+use crate::schema::{Document, Time};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -17,9 +17,11 @@ pub(super) struct ClientList {
     pub(super) height: u64,
     pub(super) registry: &'static str,
     pub(super) clients: Vec<ClientEntry>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Vec<String>>, nullable = false)]
-    pub(super) unproven: Option<Unproven>,
+    /// Whether all parts of the list come from one block.
+    pub(super) snapshot: bool,
+    pub(super) first_height: u64,
+    pub(super) last_height: u64,
+    pub(super) unproven: &'static [&'static str],
 }
 
 #[derive(Serialize, ToSchema)]
@@ -62,9 +64,7 @@ pub(super) struct OperatorList {
     pub(super) proposals: Vec<ProposalEntry>,
     /// The proposals that change the members or raise the rules.
     pub(super) other_proposals: Vec<ProposalEntry>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Vec<String>>, nullable = false)]
-    pub(super) unproven: Option<Unproven>,
+    pub(super) unproven: &'static [&'static str],
 }
 
 #[derive(Serialize, ToSchema)]
