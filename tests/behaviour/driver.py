@@ -8,8 +8,8 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Future
+from collections.abc import Callable, Collection, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -114,6 +114,12 @@ class Driver:
     def close(self) -> None:
         os.killpg(self._process.pid, signal.SIGKILL)
         self._process.wait()
+
+
+def in_parallel(attempt: Callable[[Any], Any], cases: Collection[Any]) -> dict[Any, Any]:
+    # All mocks share one interpreter. On a busy machine, more clients would outlast the 2 s that a start allows.
+    with ThreadPoolExecutor(4) as pool:
+        return dict(zip(cases, pool.map(attempt, cases), strict=True))
 
 
 def _expanded(fields: dict[str, Any]) -> Any:

@@ -12,7 +12,7 @@ from ledger import Ledger
 from wire import SERVICE, message
 
 OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0), ("grpc.so_reuseport", 0)]
-OWN_ANSWERS = ("GetMark", "RelayMark", "GetStatus", "GetWaits", "ReadSigned")
+OWN_ANSWERS = ("GetMark", "RelayMark", "GetStatus", "GetWaits")
 DETAILS = "grpc-status-details-bin"
 
 
@@ -27,6 +27,10 @@ class Passing:
     request: bytes = b""
 
 
+def request_of(passing: Passing) -> Any:
+    return message(SERVICE.methods_by_name[passing.method].input_type.name).FromString(passing.request)
+
+
 class OutageError(Exception):
     """Raise it in `Gateways.alter` to lose an answer."""
 
@@ -37,6 +41,18 @@ class OldNodeError(Exception):
 
 class DeniedError(Exception):
     """Raise it in `Gateways.alter` to claim that the client may not read the answer."""
+
+
+class RefusedError(Exception):
+    """Raise it in `Gateways.alter` to refuse a call with a `reason`, as a node does."""
+
+    def __init__(self, code: Any, reason: str, text: str) -> None:
+        def field(number: int, data: bytes) -> bytes:
+            return bytes([number << 3 | 2, len(data)]) + data
+
+        info = field(1, reason.encode()) + field(2, b"quorate")
+        self.code, self.text = code, text
+        self.details = field(3, field(1, b"type.googleapis.com/google.rpc.ErrorInfo") + field(2, info))
 
 
 class Gateways:
@@ -108,6 +124,9 @@ class Gateways:
             context.abort(grpc.StatusCode.UNAUTHENTICATED, "the client's roles lack the right to read it")
         except OldNodeError:
             context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
+        except RefusedError as refusal:
+            context.set_trailing_metadata([(DETAILS, refusal.details)])
+            context.abort(refusal.code, refusal.text)
         except grpc.RpcError as error:
             if isinstance(error, grpc.Call):
                 text, details = self.reword(error.details(), dict(error.trailing_metadata() or ()).get(DETAILS, b""))

@@ -1,11 +1,8 @@
 """The byte layouts and hashes of docs/reference/formats.md that the tests need to forge answers and values."""
 
-import time
 from collections.abc import Sequence
 from hashlib import sha256
 from typing import Any
-
-from quorate_client import Key
 
 
 def tag(text: str) -> bytes:
@@ -84,19 +81,6 @@ def state_node(left: bytes, right: bytes) -> bytes:
 
 def state_bit(place: bytes, depth: int) -> int:
     return place[depth // 8] >> (7 - depth % 8) & 1
-
-
-def access_token(key: Key, ledger: bytes) -> str:
-    """The value of an `authorization` header, valid for three minutes."""
-    until_ms = int((time.time() + 180) * 1000)
-    signature = key.sign(tag("quorate/access/v1") + ledger + u64(until_ms))
-    return f"Quorate {key.public.hex()}.{until_ms}.{signature.hex()}"
-
-
-def answer_statement(ledger: bytes, question: bytes, signed: Any) -> bytes:
-    """What the member of a `SignedAnswer` signs."""
-    place = ledger + u64(signed.epoch) + u64(signed.height)
-    return tag("quorate/answer/v1") + place + digest(question) + digest(signed.answer)
 
 
 def reader_statement(ledger: bytes, first_key: bytes, height: int, reader: bytes) -> bytes:

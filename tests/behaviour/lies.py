@@ -26,7 +26,9 @@ def paths(descriptor: Any) -> Iterator[tuple[Any, ...]]:
 
 
 def all_fields() -> set[str]:
-    return {name_of(path[-1]) for method in SERVICE.methods for path in paths(method.output_type)}
+    # Until 0.6: only the SDKs of release 0.4 call `ReadSigned`.
+    methods = [method for method in SERVICE.methods if method.name != "ReadSigned"]
+    return {name_of(path[-1]) for method in methods for path in paths(method.output_type)}
 
 
 @dataclass(frozen=True)

@@ -52,11 +52,11 @@ def test_each_read_tells_an_empty_value_from_none(call, ledger, other, name):
     assert call(ledger, "get", name + "absent", "local").whole["unproven"] == ["*"]
 
 
-def test_a_list_of_several_pages_is_whole_and_says_that_it_has_no_proof(call, ledger, other, name):
+def test_a_list_has_the_latest_write_and_names_its_block(call, ledger, other, name):
     items = [[f"{name}{index:04}", str(index)] for index in range(1010)]
-    other.execute([Put(*item) for item in items]).committed()
+    height = other.execute([Put(*item) for item in items]).committed().height
     answer = call(ledger, "list", name)
-    assert answer.value == items and answer.whole["unproven"] == ["*"]
+    assert answer.value == items and int(answer.whole["height"]) >= height and not answer.whole.get("unproven")
 
 
 def test_topics_and_histories_name_each_author(call, ledger, other, name):
@@ -175,6 +175,7 @@ def test_each_outage_leaves_what_needs_no_more_gateways(call, ledger, name):
         gateways.down = {0, 1, 2}
         until(lambda: call(ledger, "get", name, "proven", via=via).value == "x")
         assert call(ledger, "get", name, "current", via=via).value == "x"
+        assert call(ledger, "list", name, via=via).value == [[name, "x"]]
         gateways.down = {0, 1, 2, 3}
         assert call(ledger, "get", name, "proven", via=via, timeout=1).error == "Q0505"
 

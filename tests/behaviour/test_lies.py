@@ -1,5 +1,6 @@
 """Under a lying gateway, each call gives the true result or an error. The security model lists the exceptions."""
 
+import json
 import os
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
@@ -14,9 +15,10 @@ from quorate_client import Acquire, Append, Cas, Key, Put, public_key_to_text
 
 from driver import COMMANDS, DRIVERS
 from forging import fit
-from gateway import Gateways, OldNodeError
+from gateway import Gateways
 from ledger import HOST, PATIENCE_S, ROOT, digits, running, until
 from lies import COVERS, Lie, all_fields, lies_about, name_of, paths
+from pages import change_rows, of_pages
 from truth import differences, unproven_fields
 from wire import SERVICE
 
@@ -26,20 +28,19 @@ LANES = 10
 GREETING = ("GetStatus", "GetMark", "RelayMark", "GetHandovers")
 # The calls that only some clients offer.
 ONLY = {
-    "topics": "python javascript command",
     "members": "rust javascript command",
     "by id": "rust javascript command",
     "headers": "javascript command",
     "lease": "javascript command",
     "recent_calls": "javascript",
     "state": "rust",
-    "leases": "command",
+    "leases": "rust command",
     "transaction": "command",
     "why": "command",
-    "agreed_topics": "python javascript command",
-    "agreed_entries": "proxy",
+    "signed_entries": "proxy",
 }
-OF_PROXY = "committed failed superseded current watch agreed_list agreed_keys agreed_entries agreed_query"
+OWN_LISTS = ("roles", "clients", "operators", "proposals", "contracts")
+OF_PROXY = "committed failed superseded current watch list contract_keys signed_entries query"
 
 
 @pytest.fixture(scope="module")
@@ -80,17 +81,18 @@ def calls(ledger, other):
         "newest": ("block", 0),
         "later entries": ("entries", "log", 1),
         "by id": ("get", "ship/1", "proven"),
+        "signed_entries": ("entries", "log", 0),
+        "local list": ("list", "ship/", "local"),
+        "local query": ("query", "counter", "x", "local"),
         **{guarantee: ("get", "ship/2", guarantee) for guarantee in ("current", "proven", "local")},
         **{
             words[0]: words
             for words in [
                 *((call, first.txid.hex()) for call in ("outcome", "transaction")),
                 *((call, first.height) for call in ("block", "headers")),
-                *((call, "counter") for call in ("query", "recent_calls", "contract_keys", "agreed_keys")),
-                ("agreed_list", "ship/"),
-                ("agreed_topics", "lo"),
-                ("agreed_entries", "log"),
-                ("agreed_query", "counter", "x"),
+                *((call, "counter") for call in ("recent_calls", "contract_keys")),
+                ("query", "counter", "x"),
+                ("topics", "lo"),
                 ("list", "ship/"),
                 ("entries", "log", 0),
                 ("history", "ship/1", first.height),
@@ -99,8 +101,7 @@ def calls(ledger, other):
                 ("watch", "ship/", first.height, 2),
                 ("lease", "crane"),
                 ("rights", public_key_to_text(signed.transaction.sender)),
-                *zip(["topics", "leases", "roles", "clients", "operators", "proposals", "members", "contracts"]),
-                *zip(["state", "why"]),
+                *zip(["leases", "members", "state", "why", *OWN_LISTS]),
             ]
         },
     }
@@ -212,7 +213,7 @@ def test_a_lie_about_each_answer_in_each_call_of_the_proxy(trial):
     """The proxy checks answers with the Rust client, which has met a lie about each field."""
 
     def group(call, lie):
-        return lie.field if lie.method == "ReadSigned" else (lie.method, lie.method in GREETING or call)
+        return lie.field if lie.method == "ReadPages" else (lie.method, lie.method in GREETING or call)
 
     walk(trial, "proxy", group)
 
@@ -227,17 +228,16 @@ def test_all_lies_and_each_field_in_each_call(trial, client):
 NEEDED_BY = {
     "GetBlock": ("rust", "block", "Q0602"),
     "ProveState": ("rust", "proven", "Q0602"),
-    "ReadList": ("rust", "contract_keys", "Q0602"),
     "GetHandovers": ("rust", "proven", "Q0602"),
     "GetState": ("rust", "state", "Q0602"),
     "GetHeaders": ("javascript", "headers", "Q0602"),
     "GetOutcome": ("javascript", "outcome", "Q0602"),
     "GetMark": ("rust", "current", "Q0510"),
     "SubmitStream": ("rust", "superseded", "Q0504"),
-    "ReadSigned": ("rust", "agreed_list", "Q0602"),
+    "ReadPages": ("rust", "list", "Q0602"),
 }
-# An honest member can be in another epoch, so its answer does not count, but is no lie.
-IGNORED = {"SignedAnswer.epoch": "Q0510"}
+# An honest gateway can be in another epoch, so its answer does not count, but is no lie.
+IGNORED = {"Pages.epoch": "Q0510"}
 
 
 def test_each_field_is_proven_or_listed(trial):
@@ -274,17 +274,8 @@ def forgeries(field, cover):
 
 FORGED = {
     "Transaction.sender": ["block", "newest", "blocks", "watch", "history", "topic_history", "entries"],
-    "ProvenLeaf.value": [
-        "current",
-        "proven",
-        "entries",
-        "topic_history",
-        "history",
-        "rights",
-        "contracts",
-        "contract_keys",
-    ],
-    "SignedAnswer.answer": ["agreed_list", "agreed_keys", "agreed_topics", "agreed_entries", "agreed_query"],
+    "ProvenLeaf.value": ["current", "proven", "entries", "topic_history", "history", "rights"],
+    "Page.rows": ["list", "contract_keys", "topics", "leases", "query", "signed_entries", *OWN_LISTS],
     "Genesis.text": ["by id"],
     "Handover.next_members": ["proven"],
 }
@@ -315,13 +306,11 @@ def test_lowered_marks_make_no_read_current(trial, client):
 
 
 @pytest.mark.parametrize("client", COMMANDS)
-def test_nodes_that_lack_a_method_must_be_upgraded(trial, client):
-    def lack_the_method(passing):
-        if passing.method == "ReadList":
-            raise OldNodeError
-
-    result = trial.run(client, "contract_keys", lack_the_method)
-    assert result.error and "upgrade the node" in result.text, result
+def test_the_own_lists_of_the_ledger_have_nothing_unproven_and_no_row_can_be_hidden(trial, client):
+    hide = of_pages(lambda passing: change_rows(passing.answer, lambda rows: rows[:-1]))
+    for call in OWN_LISTS:
+        assert '"unproven": ["' not in json.dumps(trial.truth(client, call)[0]), call
+        assert trial.run(client, call, hide).error == "Q0602", call
 
 
 def test_fitting_leaves_a_true_answer_as_it_is(trial):

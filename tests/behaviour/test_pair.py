@@ -6,8 +6,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from driver import SDKS
-from ledger import HOST, running, until
+from driver import DRIVERS, SDKS
+from gateway import Gateways
+from ledger import HOST, PATIENCE_S, running, until
+from pages import Signers, of_pages
 
 
 @pytest.fixture(scope="module")
@@ -38,13 +40,13 @@ def wait_until_in_step(ledger):
 
 
 def all_work(clients, value):
-    """Each client writes under a lock, and sees the write by a watch, a current read and an agreed list."""
+    """Each client writes under a lock, and sees the write by a watch, a current read and a list."""
 
     def works(sdk):
         done = clients[sdk]("guarded", sdk, value).value
         assert (done["signers"], done["seen"]) == ([0], [done["height"], value])
         assert clients[sdk]("get", sdk, "current").value == value
-        assert clients[sdk]("agreed_list", sdk).value == [[sdk, value]]
+        assert clients[sdk]("list", sdk).value == [[sdk, value]]
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(works, clients))
@@ -62,8 +64,21 @@ def watched(client, sdk):
     return client("next", sdk, 1, None).value[1]
 
 
-def test_an_agreed_list_needs_no_earlier_write(sdk, clients):
-    assert clients[sdk.name]("agreed_list", "nothing").value == []
+def test_a_list_needs_no_earlier_write(sdk, clients):
+    assert clients[sdk.name]("list", "nothing").value == []
+
+
+def list_signed_by(call, ledger, node, member, epoch, timeout=PATIENCE_S):
+    """A list that only `node` signs, with its real key, and the methods that the client has called."""
+    signers = Signers(ledger)
+    with Gateways(ledger, of_pages(lambda one: signers.sign(one, [node], [member], epoch=epoch))) as gateways:
+        return call(ledger, "list", "nothing", via=gateways.addresses, timeout=timeout), gateways.requests
+
+
+@pytest.mark.parametrize("call", DRIVERS, indirect=True)
+def test_the_primary_signs_a_list_and_its_standby_cannot(call, ledger):
+    assert list_signed_by(call, ledger, 0, 0, 0)[0].value == []
+    assert list_signed_by(call, ledger, 1, 1, 0)[0].error == "Q0602"
 
 
 def test_a_client_that_knows_only_the_standby_writes_but_has_too_few_gateways(sdk, lone, name):
@@ -103,6 +118,18 @@ def test_a_client_and_its_watch_follow_a_promotion_and_outlast_the_former_primar
     ledger.run("testnet", "kill", "0")
     all_work(clients, "alone again")
     assert list(map(watched, clients.values(), clients)) == ["alone again"] * 3
+
+
+@pytest.mark.parametrize("call", DRIVERS, indirect=True)
+def test_the_former_primary_cannot_sign_a_list_in_its_epoch(call, ledger):
+    def is_refused():
+        answer, requests = list_signed_by(call, ledger, 0, 0, 0, timeout=2)
+        # An honest gateway may be in an earlier epoch, so a client may wait for a better answer.
+        assert answer.error and not answer.crash, answer
+        return "ReadPages" in requests and answer.error in ("Q0510", "Q0602")
+
+    assert list_signed_by(call, ledger, 1, 0, 1)[0].value == []
+    until(is_refused)
 
 
 def test_a_new_client_asks_the_primary_first_while_the_former_one_is_silent(sdk, ledger):

@@ -66,7 +66,7 @@ def test_a_missing_right_is_named(call, ledger):
         for words in (
             ("get", "secret", "proven"),
             ("list", "secret"),
-            ("agreed_list", "secret"),
+            ("list", "secret", "local"),
             ("entries", "secret", 0),
         ):
             answer = call(ledger, *words, via=gateways.addresses, key="narrow")

@@ -37,7 +37,7 @@ def test_heights_and_fencing_tokens_stay_exact(sdk, ledger, name):
     done = answer.value
     assert done["height"] > ABOVE and int(done["fence"]) > ABOVE << 20 and done["stale"] == "Q0419"
     assert done["seen"] == [done["height"], "done"] and not answer.warnings
-    assert sdk(ledger, "agreed_list", name).value == [[name, "done"]]
+    assert sdk(ledger, "list", name).value == [[name, "done"]]
     assert [sdk(ledger, "get", key, "current").value for key in (name, "old")] == ["done", "kept"]
 
 
@@ -69,7 +69,7 @@ def test_one_gateway_cannot_move_the_end(sdk, ledger, old):
 
 def test_only_the_inherited_entries_of_a_topic_lack_a_proven_author(sdk, ledger):
     author = sorted(["height", "sender", "id" if sdk.name == "rust" else "txid"])
-    for start, unproven in ((0, [author, author]), (1, [["entry", *author]])):
+    for start, unproven in ((0, [author, author]), (1, [author])):
         answer = sdk(ledger, "entries", "log", start)
         assert [entry for entry, _ in answer.value] == list("01234")[start:] and not answer.warnings
         assert [int(one["place" if sdk.name == "python" else "index"]) for one in answer.whole] == list(range(start, 5))

@@ -4,6 +4,7 @@ import itertools
 import time
 
 import pytest
+import wasmtime
 from quorate_client import (
     AddClient,
     Append,
@@ -18,15 +19,14 @@ from quorate_client import (
     revoke,
 )
 
-from driver import Answer
+from driver import DRIVERS, Answer
 from gateway import DeniedError, Gateways
-from ledger import PATIENCE_S, running, settle, until
+from ledger import PATIENCE_S, ROOT, running, settle, until
+from pages import change_rows, of_pages
 
 EVERYTHING = Permission("write", app=None)
 DEFAULT = ["default", 1_000, []]
 SMALL = [Permission("write", "a"), Permission("write", "b")]
-# This role needs three proofs.
-LARGE = [Permission("write", f"{number:03}") for number in range(130)]
 
 
 @pytest.fixture(scope="module")
@@ -95,116 +95,43 @@ def holder(register):
     return register(*SMALL)
 
 
-@pytest.fixture(scope="module")
-def large(ledger, propose, holder):
-    """A second role of `holder`. Rust and Python check a large role by other code than a small one."""
-    propose(*given(ledger, holder, "large", LARGE))
-    return role("large", LARGE)
+def flipped(data):
+    return data[:-1] + bytes([data[-1] ^ 1]) if data else b"\1"
 
 
-def lying(ledger, lie):
-    return Gateways(ledger, lambda passing: passing.method == "GetAccess" and lie(passing.answer))
-
-
-def in_roles(lie, least=2):
-    return lambda answer: [lie(one) for one in answer.roles if len(one.grants) >= least]
-
-
-def restore_default(role):
-    del role.grants[:]
-    role.grants.add(read=True, write=True)
-
-
+# A grant is a key of the state, and a budget is part of a leaf.
 LIES = {
-    "hides a grant": in_roles(lambda role: role.grants.pop()),
-    "repeats a grant": in_roles(lambda role: role.grants[0].CopyFrom(role.grants[1])),
-    "widens a grant": in_roles(lambda role: role.grants[0].ClearField("to")),
-    "changes a right": in_roles(lambda role: setattr(role.grants[-1], "write", False)),
-    "sends a huge start": in_roles(lambda role: setattr(role.grants[0], "from", bytes(60_000))),
-    "sends a huge end": in_roles(lambda role: setattr(role.grants[0], "to", bytes(60_000))),
-    "restores the grant of default": in_roles(restore_default, 0),
-    "changes a budget": in_roles(lambda role: setattr(role, "budget", 7), 0),
-    "renames a role": in_roles(lambda role: setattr(role, "name", role.name.upper()), 0),
-    "postdates its list": lambda answer: setattr(answer, "height", answer.height + 1_000_000),
+    "hides all": lambda _: [],
+    "hides one": lambda rows: rows[:-1],
+    "invents one": lambda rows: [*rows, (rows[-1][0] + b"z", rows[-1][1])],
+    "changes a key": lambda rows: [*rows[:-1], (flipped(rows[-1][0]), rows[-1][1])],
+    "changes a leaf": lambda rows: [(key, flipped(leaf)) for key, leaf in rows],
 }
-# An SDK that takes such a field from the proof has no need to refuse the answer.
-IGNORED_BY = {
-    "changes a budget": "javascript",
-    "renames a role": "javascript",
-    "postdates its list": "rust python javascript",
-}
-CAUGHT = {"rust": "a role differs", "python": "a role differs", "javascript": "its? lists"}
-
-
-def test_gateways_cannot_invent_a_role_or_an_application(sdk, ledger, holder):
-    def invent(answer):
-        # Python asks for the built-in applications itself, so it also finds a hidden one.
-        answer.applications[:] = ["tokens"] if sdk.name == "python" else [*answer.applications, "tokens"]
-        answer.roles.add(name="zebra")
-
-    with lying(ledger, invent) as liars, sdk.client(ledger, via=liars.addresses) as client:
-        roles, applications = client("roles"), client("applications")
-    if sdk.name != "javascript":
-        assert [name for name, *_ in roles.value] == ["all", "default", holder]
-    else:
-        sdk.fails(roles, "Q0602", "a role that the certified state lacks|not those in the certified state")
-    if sdk.name == "javascript":
-        sdk.fails(applications, "Q0602", "not in the certified state")
-    else:
-        assert applications.value == ["kv", "coord"]
-
-
-def test_gateways_cannot_hide_the_role_default(sdk, ledger, holder):
-    def hide(answer):
-        del answer.roles[1:]
-
-    with lying(ledger, hide) as liars:
-        answer = sdk(ledger, "roles", via=liars.addresses)
-    sdk.fails(answer, "Q0602", CAUGHT[sdk.name])
-
-
-def test_a_gateway_cannot_invent_or_hide_the_holders_that_rust_proves(drivers, ledger, holder):
-    def invent(answer):
-        del answer.clients[:]
-        answer.clients.add(key=bytes([9] * 32), name="mallory")
-        answer.applications[:], answer.default_budget = ["casino"], 7
-
-    with lying(ledger, invent) as liars:
-        for honest, holders in ((ledger.nodes[1:2], [ledger.public(holder)]), ([], [])):
-            with drivers("rust").client(ledger, via=[liars.addresses[0], *honest]) as client:
-                assert client("holders", holder).value == holders
-                clients = client("clients").whole
-                assert "mallory" not in str(clients) and clients["unproven"] == ["completeness"]
-                assert client("applications").value == (["kv", "coord"] if honest else ["kv"])
-                assert client("default_budget").value == 1_000
 
 
 @pytest.mark.parametrize("lie", LIES)
-@pytest.mark.parametrize("sdk", ["javascript", "python", "rust"], indirect=True)
-def test_a_gateway_cannot_change_a_role(sdk, ledger, holder, lie, request):
-    is_rust = sdk.name in ("rust", "python")
-    held = [DEFAULT, *([request.getfixturevalue("large")] if is_rust else []), role(holder, SMALL)]
-    roles = [role("all", [EVERYTHING]), *held]
-    with lying(ledger, LIES[lie]) as liars:
-        # With only two gateways, the Rust client has to wait for the liar's list.
-        via = [liars.addresses[0], *ledger.nodes[1 : 2 if is_rust else 4]]
+def test_gateways_cannot_change_roles_their_holders_or_applications(sdk, ledger, holder, lie):
+    held = role(holder, SMALL)
+    expected = {("roles",): [role("all", [EVERYTHING]), DEFAULT, held], ("role", holder): held}
+    expected["applications",] = ["kv", "coord"]
+    if sdk.name == "rust":
+        expected["holders", holder] = [ledger.public(holder)]
+    with Gateways(ledger, of_pages(lambda passing: change_rows(passing.answer, LIES[lie]))) as liars:
+        via = [liars.addresses[0], *ledger.nodes[1:]]
+        with sdk.client(ledger, via=liars.addresses) as deceived:
+            for words, true in expected.items():
+                sdk.fails(deceived(*words), "Q0602", "", "python: ProofError")
+                assert sdk(ledger, *words, via=via).value == true
+        assert rights(sdk, ledger, holder, via=via, key=holder)["roles"] == [DEFAULT, held]
 
-        def asks_the_liar():
-            assert rights(sdk, ledger, holder, via=via, key=holder)["roles"] == held
-            return "GetAccess" in liars.requests
 
-        # A client that has found the liar slow asks the others first.
-        until(asks_the_liar)
-        if is_rust:
-            assert sdk(ledger, "roles", via=via).value == roles
-        with sdk.client(ledger, via=liars.addresses[: 4 if sdk.name == "javascript" else 1]) as alone:
-            answers, listed = [alone("role", name) for name, *_ in held[1:]], alone("roles")
-    assert listed.error or all(one in roles for one in listed.value)
-    if sdk.name in IGNORED_BY.get(lie, ""):
-        assert [answer.value for answer in answers] == held[1:]
-    else:
-        for answer in answers if is_rust else [*answers, listed]:
-            sdk.fails(answer, "Q0602", CAUGHT[sdk.name], "python: ProofError")
+def test_the_default_budget_needs_no_word_of_a_gateway(drivers, ledger, holder):
+    def invent(passing):
+        if passing.method == "GetAccess":
+            passing.answer.default_budget = 7
+
+    with Gateways(ledger, invent) as liars:
+        assert drivers("rust")(ledger, "default_budget", via=liars.addresses).value == 1_000
 
 
 @pytest.fixture(scope="module")
@@ -377,3 +304,19 @@ def test_a_gateway_cannot_put_its_own_words_into_a_failure(sdk, ledger, register
         sdk.fails(
             sdk(ledger, "commit", f"not-{name}", "1", key=key, via=liars.addresses[:1]), "Q0417", "", "may commit"
         )
+
+
+@pytest.fixture(scope="module")
+def readers(ledger, register):
+    """Deploys a contract. Returns a client that may only read its keys, and one that may read only some of them."""
+    with ledger.client("operator") as operator:
+        module = wasmtime.wat2wasm((ROOT / "crates/simulator/src/counter.wat").read_text())
+        operator.contract("counter").deploy(bytes(module)).committed()
+    return register(Permission("read", app="counter")), register(Permission("read", "a*", app="counter"))
+
+
+@pytest.mark.parametrize("call", DRIVERS, indirect=True)
+def test_who_may_read_all_keys_of_a_contract_may_query_it(call, ledger, readers):
+    of_all, of_some = (call(ledger, "query", "counter", "x", key=key) for key in readers)
+    assert of_all.value == [True, b"1".hex()]
+    assert of_some.error == "Q0417" or of_some.value[0] is False, of_some

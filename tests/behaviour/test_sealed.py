@@ -26,9 +26,9 @@ from quorate_client import (
 from quorate_client import public_key_to_text as qpk
 
 import wire
-from driver import SDKS
+from driver import SDKS, in_parallel
 from forging import fit
-from gateway import Gateways
+from gateway import Gateways, request_of
 from layouts import (
     digest,
     kv_key,
@@ -45,7 +45,6 @@ from layouts import (
 )
 from ledger import DETACHED_BYTES, ROOT
 from sealing import Context
-from test_agreed import in_parallel, request_of
 from test_signers import Watched
 
 pytestmark = pytest.mark.parametrize("call", SDKS, indirect=True)

@@ -11,9 +11,10 @@ from multiprocessing import get_context
 import pytest
 from quorate_client import Append, FreezeClient, Key, Put, Reader, RemoveClient, RemoveOperator, UnfreezeClient
 
-from driver import SDKS
+from driver import SDKS, in_parallel
+from gateway import Gateways, request_of
 from ledger import ROOT, running, settle
-from test_agreed import in_parallel
+from pages import ENTRIES, of_pages
 from test_sealed import ReaderFiles
 from test_sealed_proxy import serving
 
@@ -157,6 +158,19 @@ def test_sdks(call, ledger, written, ann, person):
             for at, opens in [(index, entry_opens), (None, entry_opens or "pardoned" in key)]:
                 answer = client("open_stored", "topic", "d/log", entry.hex(), [ann.file], at)
                 assert opened(answer) == (key if opens else None), (key, at)
+
+
+@pytest.mark.parametrize("call", SDKS, indirect=True)
+def test_no_gateway_can_change_the_page_that_dates_an_entry(call, ledger, written, ann):
+    def lie(passing):
+        if request_of(passing).questions[0][0] == ENTRIES:
+            page = passing.answer.pages[0]
+            page.rows = page.rows[:-1] + bytes([page.rows[-1] ^ 1])
+
+    key = "d/removed/0"
+    words = ("open_stored", "topic", "d/log", written[key][1].hex(), [ann.file], list(written).index(key))
+    with Gateways(ledger, of_pages(lie)) as liars:
+        assert call(ledger, *words, key="narrow", via=liars.addresses).error == "Q0602"
 
 
 def test_the_proxy(ledger, written, ann):

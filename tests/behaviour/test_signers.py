@@ -79,7 +79,7 @@ def test_a_client_writes_and_reads_through_an_agent(call, ledger, name):
         assert "PRIVATE" not in ledger.key(agent.key).read_text()
         assert call(ledger, "put", name, "x", key=agent.key).value == "committed"
         assert call(ledger, "get", name, "current", key=agent.key).value == "x"
-        assert call(ledger, "agreed_list", name, key=agent.key).value == [[name, "x"]]
+        assert call(ledger, "list", name, key=agent.key).value == [[name, "x"]]
         large = call(ledger, "put", name, "x" * 10_000, key=agent.key)
         assert large.error == "Q0404" and f"{agent.path} signs at most 10000 bytes" in large.text, large
         assert max(agent.sizes) < 1000

@@ -17,13 +17,10 @@ def unproven_fields() -> set[str]:
     return {f"{message}.{field}" for message, fields in rows for field in fields.split(", ")}
 
 
-def differences(
-    true: Any, found: Any, place: str = "", mark: str = "", may_lack: str = ""
-) -> Iterator[tuple[str, str]]:
+def differences(true: Any, found: Any, place: str = "", mark: str = "") -> Iterator[tuple[str, str]]:
     """Each place where `found` differs, with the mark by which `found` calls it unproven.
 
     A mark is "usual" if the true result has it too, and "new" if the client says that it has lost a proof.
-    "withheld" is for a list that lacks items, and says that it may.
     """
     if true == found:
         return
@@ -31,12 +28,11 @@ def differences(
         return
     if isinstance(true, dict) and isinstance(found, dict):
         marks = {name: "usual" if name in true.get("unproven", ()) else "new" for name in found.get("unproven", ())}
-        mark, may_lack = marks.get("*", mark), "withheld" if "completeness" in marks else may_lack
+        mark = marks.get("*", mark)
         for name in sorted((true.keys() | found.keys()) - EVIDENCE - {"unproven"}):
-            yield from differences(true.get(name), found.get(name), f"{place}.{name}", marks.get(name, mark), may_lack)
+            yield from differences(true.get(name), found.get(name), f"{place}.{name}", marks.get(name, mark))
     elif isinstance(true, list) and isinstance(found, list) and len(true) == len(found):
         for index, pair in enumerate(zip(true, found, strict=True)):
-            yield from differences(*pair, f"{place}[{index}]", mark, may_lack)
+            yield from differences(*pair, f"{place}[{index}]", mark)
     else:
-        is_part = isinstance(true, list) and isinstance(found, list) and found == [one for one in true if one in found]
-        yield f"{place} is {found!r:.150}, not {true!r:.150}", mark or (may_lack if is_part else "")
+        yield f"{place} is {found!r:.150}, not {true!r:.150}", mark

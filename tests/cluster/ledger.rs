@@ -16,6 +16,7 @@ mod lost_rights;
 mod many_clients;
 mod narrow_readers;
 pub(crate) mod outcomes;
+mod pages;
 pub(crate) mod proxy;
 mod readers;
 mod reads;

@@ -23,7 +23,7 @@ const everywhere = ({ height }) =>
 
 test("the page says how to begin, and then shows contracts and their calls", async () => {
   const page = await open("contracts");
-  await shows(page, ".card:has(.reported)", /No contracts yet.*quorate contract new/);
+  await shows(page, ".card:has(.verified)", /No contracts yet.*quorate contract new/);
   assert.deepEqual(await visit(page, "contracts", { none: "contracts" }), []);
 
   const { height } = await propose(deploy("counter", module));
@@ -75,7 +75,7 @@ test("uploads, proposals and a refused module are stated in words", async () => 
   await everywhere(proposal);
   const page = await open("members");
   const deeds = `upgradethe contract counter.*9 bytes.*${hex(bad.hash)}.*pausethe contract counter.*resume`;
-  await shows(page, ".card:has(.reported)", RegExp(deeds));
+  await shows(page, ".card:has(.verified)", RegExp(deeds));
   assert.deepEqual(await visit(page, "contracts", { proposal: `transaction/${proposal.txid}` }), []);
   await go(page, `transaction/${(await ledger.withKey(second).attemptPayload("members", approval(proposal))).txid}`);
   await shows(page, ".verdict", /The proposal was refused in block \d+\.The module is invalid/);

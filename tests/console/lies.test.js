@@ -127,6 +127,14 @@ for (const [name, { route, truth, method, what, check, lie }] of Object.entries(
   });
 }
 
+test("a false list is not shown", async () => {
+  for (const proxy of proxies) proxy.lies.ReadPages = ({ pages }) => void (pages[0].rows = null);
+  const page = await open("data");
+  await shows(page, ".lie", "sent a false list.");
+  await shows(page, ".notice", "Cannot show the keys.");
+  assert.equal(await green(page).count(), 0);
+});
+
 test("replayed blocks do not lower the verified height, which shows its age", async () => {
   const page = await open("");
   await until(async () => (await verifiedHeight(page)) === Number(height));
@@ -152,7 +160,7 @@ test("a report stays with the address that sent it, whatever name it claims", as
 test("a gateway's error texts and reports add no element", async () => {
   const markup = '<img src=x onerror=alert(1)><b id="planted">';
   for (const proxy of proxies) {
-    proxy.before.ReadList = () => Promise.reject(refusal("INTERNAL", `${markup}\u202e`));
+    proxy.before.ReadPages = () => Promise.reject(refusal("INTERNAL", `${markup}\u202e`));
     proxy.lies.GetWaits = ({ status }) => void Object.assign(status, { state: "halted", why: markup });
   }
   for (const route of ["data", ""]) {

@@ -52,7 +52,7 @@ const deeds = async (place) =>
   (await place.locator(".operations li").allInnerTexts()).map((text) => text.replace(/\s+/g, " "));
 const ACME = ["read shared/* in kv", "write acme/* in kv", "append orders* in kv", "lock acme/* in kv"];
 
-test("roles are green, and the list of their holders is not", async () => {
+test("roles and their holders are green", async () => {
   await page.getByRole("link", { name: "Roles" }).click();
   await shows(page, ".card:has(.verified)", /Applications.*kvin the genesis/);
   await shows(page, ".card:has(.verified)", /default.*This role allows nothing.*1 KiB a day/);
@@ -61,8 +61,8 @@ test("roles are green, and the list of their holders is not", async () => {
   assert.match((await deeds(cardOf(MARKUP)))[0], /^read the state keys \\x01<img\\x20src.*\\xe2\\x80\\xaelong/);
   await cardOf("acme").getByRole("link", { name: "Open" }).click();
   await shows(page, ".card:has(.verified)", "20 KiB a day");
-  await shows(page, ".card:has(.reported)", "shop");
-  assert.equal(await cardOf("Holders").locator(".verified").count(), 0);
+  await shows(page, ".card:has(.verified)", /Holders.*shop/);
+  assert.equal(await page.locator(".page .reported").count(), 0);
 });
 
 test("a client's page shows what it may do, and its use", async () => {
@@ -126,7 +126,7 @@ test("an exhausted budget and a waiting proposal appear, and nothing overflows",
   await go(page, "members");
   await shows(
     page,
-    ".card:has(.reported)",
+    ".card:has(.verified)",
     /revokefrom the role acme the right to read shared\/\* in kvtakethe role acme/,
   );
   const pages = {

@@ -1,7 +1,8 @@
 // One gateway sends nothing that is provably false, but tries to hide the truth, or to slow or stop the page.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { u64 } from "../../crates/client/js/src/format/layout.js";
+import { concatAll, utf8 } from "../../crates/client/js/src/format/bytes.js";
+import { long, u64 } from "../../crates/client/js/src/format/layout.js";
 import { statementBytes } from "../../crates/client/js/src/format/statement.js";
 import { flip, refusal, silence } from "../../crates/client/js/test/support/proxy.js";
 import { until } from "../../crates/client/js/test/support/testnet.js";
@@ -15,6 +16,21 @@ const [{ height }, [liar]] = [written, proxies];
 function onlyAnswers(proxy, method, lie) {
   for (const other of proxies) if (other !== proxy) other.before[method] = silence;
   proxy.lies[method] = lie;
+}
+
+/** Lets no member sign a list. Each gateway's own word has these `operators`. */
+function unsigned(operators = []) {
+  const rows = concatAll(operators.flatMap(({ key, name }) => [long(Uint8Array.of(0, 2, ...key)), long(utf8(name))]));
+  for (const proxy of proxies) {
+    proxy.before.ReadPages = ({ local }) => {
+      if (!local) throw Object.assign(refusal("UNAVAILABLE", "node1 needs an upgrade"), { reason: "OLD_MEMBERS" });
+    };
+    proxy.lies.ReadPages = ({ pages }, { questions }) => {
+      // The prefix of a question begins at its byte 10.
+      const at = questions.findIndex((question) => question[10] === 0 && question[11] === 2);
+      if (at >= 0) pages[at].rows = rows;
+    };
+  }
 }
 
 let lastIndex = 1_000_000n;
@@ -35,7 +51,7 @@ test("a gateway that keeps calls open never has all of the page's", async () => 
       return answer.finally(() => open.delete(answer));
     };
   });
-  for (const method of ["ReadList", "GetAccess", "GetHeaders"]) liar.before[method] = silence;
+  for (const method of ["ReadPages", "GetHeaders"]) liar.before[method] = silence;
   await go(page, "search?text=pri");
   await shows(page, ".found", "price");
   assert.ok((await page.evaluate(() => globalThis.most)) < 3);
@@ -75,11 +91,19 @@ test("blocks that are on their way are not called removed", async () => {
   await shows(pages[0], "h2", `From ${height} down to 1`);
 });
 
+test("a list that no members sign is one replica's word, and not green", async () => {
+  unsigned();
+  const page = await open("data");
+  await shows(page, ".card:has(.reported)", /one replica’s word.*node1 needs an upgrade.*price/);
+  assert.equal(await page.locator(".page .verified").count(), 0);
+  assert.doesNotMatch(await page.locator(".page").innerText(), /"local"/);
+});
+
 test("a malformed key in a list does not stop the page", async () => {
-  for (const proxy of proxies) proxy.lies.GetAccess = ({ operators }) => operators.push({ name: "x", key: "short" });
+  unsigned([{ name: "x", key: utf8("short") }]);
   const page = await open("members");
   await shows(page, ".notice", "Cannot show the operators.");
-  await shows(page, ".lie", "no public key");
+  await shows(page, ".lie", "end too early");
 });
 
 test("a view that throws leaves the navigation working", async () => {
@@ -93,14 +117,16 @@ test("a view that throws leaves the navigation working", async () => {
 });
 
 test("a list shows one page, however much the gateway sends", async () => {
-  const operators = Array.from({ length: 500 }, (_, at) => ({
+  const operators = Array.from({ length: 11 }, (_, at) => ({
     name: "x".repeat(1000),
     key: new Uint8Array([...u64(BigInt(at)), ...new Uint8Array(24)]),
   }));
-  onlyAnswers(liar, "GetAccess", (answer) => void Object.assign(answer, { operators }));
+  unsigned(operators);
   const page = await open("members");
   await shows(page, ".card", "xxx");
   assert.ok((await page.locator(".card", { hasText: "xxx" }).textContent()).length < 4000);
+  unsigned([...operators, { name: "y", key: new Uint8Array(32).fill(1) }]);
+  await shows(await open("members"), ".lie", "more items than requested");
 });
 
 test("a finding quotes only the beginning of a long report", async () => {

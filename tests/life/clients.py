@@ -150,9 +150,11 @@ class Clients:
         check_readable(self.site.ledger.owed.at("proxy"), found)
 
     def read_keys(self, at: str, seconds: int) -> None:
-        listed = self.site.ask("kv", "list", at=at, seconds=seconds).accepted()
+        # A read at one node checks that node's own copy.
+        level = ["--consistency", "local"] if at else []
+        listed = self.site.ask("kv", "list", *level, at=at, seconds=seconds).accepted()
         found = {entry["key"]: entry["value"] for entry in listed["entries"]}
-        check_local(self.site.ledger.owed.at("keys"), found, listed["first_height"])
+        check_local(self.site.ledger.owed.at("keys"), found, listed["height"])
 
     def read_topic(self, topic: str, node: Node | None, seconds: int) -> None:
         """Reads at `node`, or at all members, the entries that retention and the operator have left there."""
@@ -161,7 +163,7 @@ class Clients:
         serving = [one for one in nodes if not one.stalled] or nodes
         for run in ledger.owed.entries(topic, min(map(site.forgone, serving))):
             span = ["--from-index", run[0].key, "--limit", len(run)]
-            answer = site.ask("topic", "read", topic, *span, at=at, seconds=seconds)
+            answer = site.ask("topic", "read", topic, *span, "--consistency", "local", at=at, seconds=seconds)
             if answer.exit and "Q0509" in answer.err:
                 # This answer is final. A write shows how far retention can have come.
                 self.put(seconds)
@@ -170,7 +172,7 @@ class Clients:
                     raise Broken(check, f"{run[0]} is gone at {at or 'all members'}: {answer.err}")
             listed = answer.accepted()
             found = {str(entry["index"]): entry["entry"] for entry in listed["entries"]}
-            check_local(run, found, listed["first_height"])
+            check_local(run, found, listed["height"])
 
     def try_topic(self, node: Node, _: int) -> None:
         """A node under repair may put a reader off, but must not call an entry removed, or leave it out."""

@@ -68,7 +68,7 @@ def reopened(writes, held=20, end_at=None, latest=None, holdings=(), **report):
 
 @pytest.mark.parametrize("entries", [[], [{"key": "key-0", "value": "other"}]])
 def test_an_acknowledged_key_must_be_there_once_a_replica_has_its_block(entries):
-    clients = scripted(says(height=5), says(first_height=4, entries=[]), says(first_height=5, entries=entries))
+    clients = scripted(says(height=5), says(height=4, entries=[]), says(height=5, entries=entries))
     clients.put(1)
     with pytest.raises(Refused):
         clients.read_keys("", 1)
@@ -82,7 +82,7 @@ def test_an_acknowledged_key_must_be_there_once_a_replica_has_its_block(entries)
 )
 def test_only_pruning_of_its_block_excuses_an_entry(prunes, age, opening, excused):
     appended = says(height=5, outputs=[{"appended": {"index": 0}}])
-    clients = scripted(appended, says(first_height=99, entries=[]), prunes=prunes)
+    clients = scripted(appended, says(height=99, entries=[]), prunes=prunes)
     clients.append(1)
     clients.site.ledger.listed, clients.site.ledger.owed.opening = 5 + RETAINED_BLOCKS + age, opening
     if excused:
@@ -113,7 +113,7 @@ def test_a_member_may_call_an_entry_removed_only_if_it_does_not_want_the_block(t
 
 
 def test_an_entry_is_owed_while_any_member_wants_it():
-    clients = scripted(says(first_height=99, entries=[]))
+    clients = scripted(says(height=99, entries=[]))
     clients.owe(ENTRY)
     for node in clients.site.ledger.members[1:]:
         node.given_up = 10

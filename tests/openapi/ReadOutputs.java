@@ -24,8 +24,8 @@ public class ReadOutputs {
     same("a", included.getAppended().get(0).getEntry().getString());
 
     same("1", api.kvGet("text", null, null, null).getValue().getString());
-    same(2, api.kvList(null, null, null, null, null, null, null, null).getEntries().size());
-    same(1L, api.topic("log", null, null, null, null, null, null).getLength());
+    same(2, api.kvList(null, null, null, null, null, null, null).getEntries().size());
+    same(1L, api.topic("log", null, null, null, null, null).getLength());
     same("me", api.lease("job", null, null, null).getLease().getAbout().getString());
     same(null, api.lease("free", null, null, null).getLease());
     same(null, api.members(null, null).getNextEpoch());

@@ -501,10 +501,63 @@ pub struct ReadLocalResponse {
     pub next: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PagesRequest {
+    /// 1 to 8 lists of leaves, or one other question, encoded as docs/reference/formats.md describes.
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub questions: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// The answer must come from the block with this height or a later one. The node waits up to 2 s
+    /// for it, and otherwise fails with `FAILED_PRECONDITION`. For a current answer, take the height
+    /// of a linearizable read (X1).
+    #[prost(uint64, tag = "2")]
+    pub at_least: u64,
+    /// To go on with a list: the `height` of its first answer. Members keep that state for up to 10
+    /// minutes, for 2 between two requests, and for less if such states need too much memory. After
+    /// that, the call fails with the reason `STATE_GONE`.
+    #[prost(uint64, optional, tag = "3")]
+    pub anchor: ::core::option::Option<u64>,
+    /// Asks for this node's word alone, without signatures. That needs no other member.
+    #[prost(bool, tag = "4")]
+    pub local: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Pages {
+    /// The certified block whose state all pages show: its height, its time, and the hash of its header.
+    /// Before the first block, the height is 0.
+    #[prost(uint64, tag = "1")]
+    pub height: u64,
+    #[prost(uint64, tag = "2")]
+    pub block_time_ms: u64,
+    #[prost(bytes = "vec", tag = "3")]
+    pub header_hash: ::prost::alloc::vec::Vec<u8>,
+    /// The epoch whose members have signed.
+    #[prost(uint64, tag = "4")]
+    pub epoch: u64,
+    /// 1 to 16 pages. The first answers the first question. If a page has a `next`, and the list has not
+    /// reached its limit, the following page answers the same question from that key on, with the limit
+    /// lowered by the rows so far. Otherwise it answers the following question. Ask again for the rest.
+    #[prost(message, repeated, tag = "5")]
+    pub pages: ::prost::alloc::vec::Vec<Page>,
+    /// How long ago this node last heard from a quorum of members (X4). The client cannot verify this
+    /// value.
+    #[prost(uint64, tag = "6")]
+    pub silent_ms: u64,
+}
+/// docs/reference/formats.md defines the rows and the signed bytes.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Page {
+    #[prost(bytes = "vec", tag = "1")]
+    pub rows: ::prost::alloc::vec::Vec<u8>,
+    /// The state key with which the list goes on, even if this page has no rows. Empty at its end.
+    #[prost(bytes = "vec", tag = "2")]
+    pub next: ::prost::alloc::vec::Vec<u8>,
+    /// Signatures of f + 1 members with their transport keys, in ascending order of the members.
+    #[prost(message, repeated, tag = "3")]
+    pub votes: ::prost::alloc::vec::Vec<Vote>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadListRequest {
     /// 0 for the first page. For later pages, the `height` of the first. If a first page is not the
-    /// last, the node tries to hold its state until the list ends: for up to 30 s between two pages,
-    /// and 10 minutes in all. It holds four states at most. If it does not hold this one, it answers
+    /// last, the node keeps its state as for ReadPages. If that state is gone, the node answers
     /// from its newest state, so compare the heights of all pages.
     #[prost(uint64, tag = "5")]
     pub height: u64,
@@ -1969,6 +2022,29 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "ReadLocal"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reads lists, or queries a contract, in the state after one block. The node collects the signatures
+        /// of f + 1 members on each page, so that the page is true and whole (X8).
+        pub async fn read_pages(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PagesRequest>,
+        ) -> std::result::Result<tonic::Response<super::Pages>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Ledger/ReadPages",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Ledger", "ReadPages"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Reads one page of a list. Unlike ReadLocal, it can read all pages from the state after the same
         /// block. Only the pages of an AppScan have a proof.
         pub async fn read_list(
@@ -2450,8 +2526,8 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "GetGenesis"));
             self.inner.unary(req, path, codec).await
         }
-        /// Runs a call of a contract on this node's state, and discards its writes (W7). On every ledger,
-        /// the request needs an access token, whose key is the call's sender. Fails with `NOT_FOUND` if
+        /// Runs a call of a contract on this node's state, and discards its writes (W7). The key of
+        /// the access token is the call's sender; without a token, that is 32 zeros. Fails with `NOT_FOUND` if
         /// the ledger has no such contract, and with `RESOURCE_EXHAUSTED` if too many queries wait.
         pub async fn query_contract(
             &mut self,
@@ -2497,8 +2573,7 @@ pub mod ledger_client {
                 .insert(GrpcMethod::new("quorate.v1.Ledger", "GetContractCalls"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reads one page of a list, or queries a contract, and signs the answer. An answer that f + 1 members
-        /// have signed is true (X8).
+        /// Until 0.6: gives the SDKs of release 0.4 one member's signed answer. Use ReadPages.
         pub async fn read_signed(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadSignedRequest>,
@@ -2574,6 +2649,12 @@ pub mod ledger_server {
             tonic::Response<super::ReadLocalResponse>,
             tonic::Status,
         >;
+        /// Reads lists, or queries a contract, in the state after one block. The node collects the signatures
+        /// of f + 1 members on each page, so that the page is true and whole (X8).
+        async fn read_pages(
+            &self,
+            request: tonic::Request<super::PagesRequest>,
+        ) -> std::result::Result<tonic::Response<super::Pages>, tonic::Status>;
         /// Reads one page of a list. Unlike ReadLocal, it can read all pages from the state after the same
         /// block. Only the pages of an AppScan have a proof.
         async fn read_list(
@@ -2719,8 +2800,8 @@ pub mod ledger_server {
             &self,
             request: tonic::Request<super::GetGenesisRequest>,
         ) -> std::result::Result<tonic::Response<super::Genesis>, tonic::Status>;
-        /// Runs a call of a contract on this node's state, and discards its writes (W7). On every ledger,
-        /// the request needs an access token, whose key is the call's sender. Fails with `NOT_FOUND` if
+        /// Runs a call of a contract on this node's state, and discards its writes (W7). The key of
+        /// the access token is the call's sender; without a token, that is 32 zeros. Fails with `NOT_FOUND` if
         /// the ledger has no such contract, and with `RESOURCE_EXHAUSTED` if too many queries wait.
         async fn query_contract(
             &self,
@@ -2732,8 +2813,7 @@ pub mod ledger_server {
             &self,
             request: tonic::Request<super::GetContractCallsRequest>,
         ) -> std::result::Result<tonic::Response<super::ContractCalls>, tonic::Status>;
-        /// Reads one page of a list, or queries a contract, and signs the answer. An answer that f + 1 members
-        /// have signed is true (X8).
+        /// Until 0.6: gives the SDKs of release 0.4 one member's signed answer. Use ReadPages.
         async fn read_signed(
             &self,
             request: tonic::Request<super::ReadSignedRequest>,
@@ -2977,6 +3057,49 @@ pub mod ledger_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReadLocalSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Ledger/ReadPages" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadPagesSvc<T: Ledger>(pub Arc<T>);
+                    impl<T: Ledger> tonic::server::UnaryService<super::PagesRequest>
+                    for ReadPagesSvc<T> {
+                        type Response = super::Pages;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PagesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Ledger>::read_pages(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadPagesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

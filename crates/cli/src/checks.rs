@@ -6,11 +6,18 @@ use crate::names::word;
 use quorate_client::Client;
 use quorate_types::operation::APP;
 
+/// One gateway's yes is enough, so that the weaker reads need no quorum. It cannot make a false answer pass.
+async fn has_application(client: &Client, name: &str) -> Result<bool> {
+    let is_in = |names: Vec<String>| names.iter().any(|found| found == name);
+    let access = client.access();
+    Ok(access.local().applications().await.is_ok_and(is_in) || is_in(access.applications().await?))
+}
+
 /// Fails unless the ledger has the application `kv`, which alone has keys, topics and locks.
 pub(crate) async fn has_keys(client: &Client) -> Result {
     let trust = client.trust();
     let app = &trust.genesis().app;
-    if app == APP || client.access().applications().await?.iter().any(|added| added == APP) {
+    if app == APP || has_application(client, APP).await? {
         return Ok(());
     }
     Err(Failure::input(
@@ -25,7 +32,7 @@ pub(crate) async fn has_keys(client: &Client) -> Result {
 /// The application that the user has `named`, or else that of the genesis. Fails if the ledger lacks it.
 pub(crate) async fn application(client: &Client, named: Option<String>) -> Result<String> {
     let Some(app) = named else { return Ok(client.trust().genesis().app.clone()) };
-    if client.access().applications().await?.contains(&app) {
+    if has_application(client, &app).await? {
         return Ok(app);
     }
     Err(Failure::input(

@@ -276,6 +276,10 @@ impl From<ClientError> for Failure {
                 .fix(
                     "kv get and topic read can do with one gateway, and an older block: --consistency proven",
                 ),
+            ClientError::NotAgreed(why) => failure
+                .what("too few members have confirmed the answer")
+                .why(why)
+                .fix("see which replicas answer, and which release they run: quorate status"),
             ClientError::NoKey => failure
                 .what("there is no key to sign with")
                 .why("no key was given, and there is no testnet here")
@@ -302,11 +306,6 @@ impl From<quorate_client::Error> for Failure {
                 .what("the value cannot be sealed")
                 .why(error.to_string())
                 .fix("stay within this limit"),
-            quorate_client::Error::NoAgreement(lack) => failure
-                .what(lack.what())
-                .why(lack.why())
-                .only_fix(lack.fix())
-                .fix("or take one gateway's word: leave out --consistency agreed"),
             other => failure.what(other.to_string()),
         }
     }

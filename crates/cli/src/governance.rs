@@ -41,10 +41,12 @@ use crate::failure::{Failure, Result};
 use crate::names::word;
 use crate::outcome::{committed, with_progress};
 use crate::output::time;
+use crate::pages::Consistency;
+use crate::schema::Unproven;
 use council::Council;
 use progress::Progress;
 use proposal::Proposal;
-use quorate_client::{Access, Client, KeyRights, Outcome, ProvenOutcome};
+use quorate_client::{Access, Client, KeyRights, Membership, Outcome, ProvenOutcome};
 use quorate_crypto::public_key_to_text;
 use quorate_types::roles::RoleRefusal;
 use quorate_types::{AccessChange, ErrorCode, Refusal, RegistryMode, TransactionId};
@@ -56,6 +58,21 @@ pub(crate) fn as_operator(context: &Context) -> Context {
     let mut context = context.clone();
     context.global.key = context.global.key.clone().or_else(|| context.local_key("operator.pem"));
     context
+}
+
+/// Says so if a list at block `height` is one gateway's word, and returns the value of its `unproven`.
+pub(crate) fn note_source(context: &Context, consistency: &Consistency, height: u64) -> Option<Unproven> {
+    if consistency.is_local() {
+        context.output.note(format!(
+            "local: one gateway's state at block {height}; not proven, and perhaps not current"
+        ));
+    }
+    consistency.unproven()
+}
+
+/// The value of `unproven` for the members and their proposals.
+pub(crate) fn unproven_of(known: &Membership) -> Option<Unproven> {
+    Some(known.unproven()).filter(|fields| !fields.is_empty())
 }
 
 /// Like [`Access::current`], and tells the user if that takes long.

@@ -61,6 +61,18 @@ impl KeyNames {
         Ok(found)
     }
 
+    /// [`KeyNames::of`] if `access` is local, and otherwise [`KeyNames::proven`].
+    pub(crate) async fn through(
+        client: &Client,
+        access: Access<'_>,
+        keys: impl IntoIterator<Item = PublicKey>,
+    ) -> Result<Self> {
+        match access.unproven() {
+            [] => Self::proven(&client.trust(), access, keys).await,
+            _ => Ok(Self::of(client, keys).await),
+        }
+    }
+
     /// Looks up the names of `keys` in the genesis, for commands that contact no gateway.
     pub(crate) fn in_genesis(trust: &TrustRoot, keys: impl IntoIterator<Item = PublicKey>) -> Self {
         let names = keys.into_iter().filter_map(|key| Some((key, trust.name_of(&key)?.to_owned())));

@@ -1,28 +1,21 @@
-//! Paginates lists that do not fit into a single gateway response.
+//! The options, notes and pages that the commands for lists share.
 
 mod documents;
-mod lister;
 mod listing;
 
 pub(crate) use documents::{Next, Source, Tail};
-pub(crate) use lister::{Consistency, Lister};
 pub(crate) use listing::Listing;
 
 use crate::context::Context;
 use crate::escape::shell_word;
-use crate::failure::Result;
-use crate::schema::ALL_UNPROVEN;
+use crate::failure::{Failure, Result};
+use crate::schema::{ALL_UNPROVEN, Unproven};
 use clap::Args;
+use clap::builder::PossibleValue;
 use quorate_api::json::Bytes;
-use quorate_client::v1::ReadLocalResponse;
-use quorate_client::v1::read_local_request::KvScan;
-use quorate_client::{ClientError, ListHeights, LocalRead, Pager};
+use quorate_client::{Access, Client, ClientError, ErrorCode, Pager};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
-
-/// The largest number of entries that one request asks for. A gateway returns fewer if the response
-/// would be too large.
-const PAGE: usize = 1_000;
 
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
@@ -41,226 +34,155 @@ impl Prefix {
     }
 }
 
-/// A function that returns the list of entries within a response.
-type Entries<E> = fn(&mut ReadLocalResponse) -> &mut Vec<E>;
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Consistency {
+    /// What the answer guarantees
+    ///
+    /// `agreed`: f + 1 members have signed the answer, so it is true and whole. It includes everything that was
+    /// committed before the read began. A quorum of replicas must answer.
+    ///
+    /// `local`: the answer is one replica's word, and may be old or false.
+    #[arg(long, value_parser = [PossibleValue::new("agreed").alias("current"), PossibleValue::new("local")],
+        default_value = "agreed")]
+    consistency: String,
+}
+
+impl Consistency {
+    pub(crate) fn is_local(&self) -> bool {
+        self.consistency == "local"
+    }
+
+    /// A handle for the ledger's own lists at this level.
+    pub(crate) fn access<'c>(&self, client: &'c Client) -> Access<'c> {
+        if self.is_local() { client.access().local() } else { client.access() }
+    }
+
+    /// The value of the JSON field `unproven`.
+    pub(crate) fn unproven(&self) -> Option<Unproven> {
+        self.is_local().then_some(ALL_UNPROVEN)
+    }
+
+    /// The failure of a read at this level.
+    pub(crate) fn failure(&self, error: ClientError) -> Failure {
+        if self.is_local() { error.into() } else { or_local(error.into()) }
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Part {
+    /// List only names that come after this one, in byte order
+    #[arg(long, value_name = "NAME")]
+    pub(crate) after: Option<OsString>,
+    /// Go on in the state after this block, in which an earlier list has reached its --limit. Replicas keep
+    /// that state for about two minutes
+    #[arg(long, value_name = "BLOCK")]
+    at: Option<u64>,
+    /// List at most this many entries; without this option, all are listed
+    #[arg(long)]
+    limit: Option<u32>,
+    #[command(flatten)]
+    pub(crate) consistency: Consistency,
+}
 
 /// A list that a command reads page by page.
-pub(crate) struct Pages<E, S, Q, A> {
-    /// What `ask` reads from.
-    pub(crate) pager: S,
-    /// The gateway that sent the first page.
-    pub(crate) endpoint: String,
-    /// The last entry that [`Pages::next`] has returned.
-    pub(crate) last: Option<E>,
-    /// Whether the list has more entries than the user's limit allows the command to print.
-    pub(crate) more: bool,
-    /// The first response. `None` once [`Pages::next`] has consumed it.
-    first: Option<ReadLocalResponse>,
-    /// How many more entries may be returned before the user's limit is reached.
-    left: usize,
-    has_ended: bool,
-    query: Q,
-    ask: A,
-    entries: Entries<E>,
+pub(crate) struct Pages<T> {
+    pager: Pager<T>,
+    name: fn(&T) -> &[u8],
+    /// The first page, until [`Pages::next`] has returned it.
+    first: Option<Vec<T>>,
+    /// The name of the last entry that [`Pages::next`] has returned.
+    last: Option<Vec<u8>>,
 }
 
-impl<E, S, R, Q, A> Pages<E, S, Q, A>
-where
-    E: Clone + PartialEq,
-    Q: Fn(Option<&E>, u32) -> R,
-    A: AsyncFnMut(&mut S, R) -> Result<LocalRead>,
-{
-    /// Requests the first page of a list. `limit` caps the total number of entries. `query` builds
-    /// each request; its arguments are the last entry read and the page size. `ask` sends the
-    /// request.
+impl<T> Pages<T> {
+    /// Reads the first page of `part`, and says where the list comes from. `name` gives an entry's name.
     pub(crate) async fn begin(
-        mut pager: S,
-        limit: Option<u32>,
-        query: Q,
-        mut ask: A,
-        entries: Entries<E>,
-    ) -> Result<Self> {
-        let left = limit.map_or(usize::MAX, |limit| limit as usize);
-        let LocalRead { endpoint, answer } = ask(&mut pager, query(None, page_size(left))).await?;
-        let first = Some(answer);
-        Ok(Self {
-            pager,
-            endpoint,
-            last: None,
-            more: false,
-            first,
-            left,
-            has_ended: false,
-            query,
-            ask,
-            entries,
-        })
-    }
-
-    /// The next page, which may be empty; `None` after the last one.
-    pub(crate) async fn next(&mut self) -> Result<Option<Vec<E>>> {
-        let mut answer = match self.first.take() {
-            Some(first) => first,
-            None if self.has_ended => return Ok(None),
+        context: &Context,
+        mut pager: Pager<T>,
+        Part { after, at, limit, consistency }: Part,
+        name: fn(&T) -> &[u8],
+    ) -> Result<(Self, Source)> {
+        if let Some(after) = after {
+            pager = pager.after(after.into_vec());
+        }
+        if let Some(height) = at {
+            pager = pager.at(height);
+        }
+        if consistency.is_local() {
+            pager = pager.local();
+        }
+        // To a pager, 0 means no limit.
+        pager = pager.limit(limit.map_or(0, |limit| limit.max(1)));
+        let first = pager.next().await.map_err(|error| match consistency.failure(error) {
+            failure if failure.code == ErrorCode::StateGone && at.is_some() => {
+                failure.only_fix("begin the list again; or leave out --at, to go on in a newer state")
+            }
+            failure => failure,
+        })?;
+        let source = match pager.gateway().filter(|_| consistency.is_local()) {
+            Some((endpoint, _)) => local(context, endpoint, pager.height()),
             None => {
-                let request = (self.query)(self.last.as_ref(), page_size(self.left));
-                match (self.ask)(&mut self.pager, request).await {
-                    // The next entry may be pruned or damaged, but nobody has asked for it.
-                    Err(_) if self.left == 0 => {
-                        (self.more, self.has_ended) = (true, true);
-                        return Ok(None);
-                    }
-                    read => read?.answer,
-                }
+                note_agreed(context, pager.height());
+                Source { height: pager.height(), consistency: "agreed", unproven: None }
             }
         };
-        let mut page = std::mem::take((self.entries)(&mut answer));
-        // An empty page marks the end of the list, whatever the node claims.
-        // If the node sends the same page twice, treat the second copy as an empty
-        // page. That happens if the list's only entry has an empty key. The client then asks for
-        // the entries after the empty key, which the node takes to mean "start from the beginning".
-        if page.last() == self.last.as_ref() {
-            page.clear();
+        let first = Some(first.filter(|_| limit != Some(0)).unwrap_or_default());
+        Ok((Self { pager, name, first, last: None }, source))
+    }
+
+    /// The next page; `None` after the last one. An empty list has one empty page, so that it gets its headings.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<T>>> {
+        let page = match self.first.take() {
+            None => self.pager.next().await?,
+            first => first,
+        };
+        if let Some(last) = page.as_deref().and_then(<[T]>::last) {
+            self.last = Some((self.name)(last).to_vec());
         }
-        self.more = page.len() > self.left;
-        self.has_ended = self.more || page.is_empty() || answer.more == Some(false);
-        page.truncate(self.left);
-        self.left -= page.len();
-        self.last = page.last().cloned().or(self.last.take());
-        Ok(Some(page))
+        Ok(page)
+    }
+
+    /// Says how to go on if the list has reached its limit, and returns the JSON fields that say the same.
+    pub(crate) fn tail(self, context: &Context) -> Tail {
+        self.tail_with(context, |last| (shell_word(last), String::new()))
+    }
+
+    /// Like [`Pages::tail`]. `spell` gives the value of `--after`, and any advice that follows the options.
+    pub(crate) fn tail_with(self, context: &Context, spell: impl FnOnce(&[u8]) -> (String, String)) -> Tail {
+        let last = self.last.filter(|_| self.pager.rest().is_some());
+        if let Some((after, advice)) = last.as_deref().map(spell) {
+            note_rest(context, "--after", &format!("{after} --at {}{advice}", self.pager.height()));
+        }
+        Tail::of(last.map(|last| Next::After(Bytes::of(&last))))
     }
 }
 
-/// Sends `scan` with `ask`. A scan that meets only expired keys or leases returns an empty page, so
-/// this function follows the cursor until it has an entry or the list ends.
-pub(crate) async fn some_keys(
-    mut scan: KvScan,
-    mut ask: impl AsyncFnMut(KvScan) -> Result<LocalRead>,
-) -> Result<LocalRead> {
-    loop {
-        let read = ask(scan.clone()).await?;
-        if !read.answer.entries.is_empty() || read.answer.more != Some(true) {
-            return Ok(read);
-        }
-        if scan.after.replace(read.answer.next) >= scan.after {
-            let why = "it sends the same page again".to_owned();
-            return Err(ClientError::bad_answer(read.endpoint, why).into());
-        }
+/// Names the level that needs no quorum, if `failure` is the lack of one.
+pub(crate) fn or_local(failure: Failure) -> Failure {
+    if failure.code != ErrorCode::TooOld {
+        return failure;
     }
+    failure
+        .with_default_fix()
+        .fix("or take one gateway's word, which may be old or false: --consistency local")
 }
 
-/// Returns how many entries to request, at most `PAGE`. `left` is the number of entries that the
-/// user still wants. The request asks for one more, to find out whether the list continues beyond
-/// them.
-fn page_size(left: usize) -> u32 {
-    u32::try_from(left.saturating_add(1).min(PAGE)).unwrap_or(u32::MAX)
-}
-
-/// Says where a list without a proof comes from, and returns the JSON fields that say the same.
-pub(crate) fn source(context: &Context, endpoint: &str, pager: &Pager) -> Source {
-    let height = pager.heights().first;
-    let worth =
-        if pager.is_current() { "current, but not proven" } else { "not proven, and perhaps not current" };
-    context.output.note(format!("local: state of {endpoint} at block {height}; {worth}"));
-    Source { height, consistency: "local", current: pager.is_current(), unproven: Some(ALL_UNPROVEN) }
+/// Says that a list is one gateway's word, and returns the JSON fields that say the same.
+pub(crate) fn local(context: &Context, endpoint: &str, height: u64) -> Source {
+    context
+        .output
+        .note(format!("local: state of {endpoint} at block {height}; not proven, and perhaps not current"));
+    Source { height, consistency: "local", unproven: Some(ALL_UNPROVEN) }
 }
 
 /// Says that an answer is agreed.
 pub(crate) fn note_agreed(context: &Context, height: u64) {
-    context.output.note(format!("agreed: f + 1 members have signed this for block {height} or a later one"));
-}
-
-/// Warns if a list comes from several blocks.
-pub(crate) fn note_heights(context: &Context, heights: ListHeights) {
-    let ListHeights { first, last, .. } = heights;
-    if !heights.is_snapshot() {
-        context.output.loud().note(format!(
-            "warning: the list is not one moment: its parts come from blocks {first} to {last}, so it may \
-             show a transaction only in part. To get one moment, run the command again, or while no \
-             client writes"
-        ));
-    }
+    context.output.note(format!("agreed: f + 1 members have signed this for block {height}"));
 }
 
 /// Tells the user how to get the rest of a truncated list: by giving `value` to `option`.
 pub(crate) fn note_rest(context: &Context, option: &str, value: &str) {
     context.output.note(format!("the list goes on; to see the next part, add: {option} {value}"));
-}
-
-/// Writes the notes at the end of a list that comes from the blocks `heights`, and returns the JSON fields
-/// that say the same. `option` is the command-line option that continues the list. `next` holds the value
-/// for that option, as JSON and as text, or is `None` if the list is complete.
-pub(crate) fn tail(
-    context: &Context,
-    heights: ListHeights,
-    option: &str,
-    next: Option<(Next, String)>,
-) -> Tail {
-    note_heights(context, heights);
-    let next = next.inspect(|(_, text)| note_rest(context, option, text)).map(|(next, _)| next);
-    Tail {
-        snapshot: heights.is_snapshot(),
-        first_height: heights.first,
-        last_height: Some(heights.last),
-        more: next.is_some(),
-        next,
-    }
-}
-
-/// The value of `--after` that continues a list after the name `last`, as JSON and as text.
-pub(crate) fn next_after(last: &[u8]) -> (Next, String) {
-    (Next::After(Bytes::of(last)), shell_word(last))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Pages;
-    use quorate_client::LocalRead;
-    use quorate_client::v1::read_local_request::{Query, TopicRead};
-    use quorate_client::v1::{ReadLocalResponse, TopicEntry};
-
-    /// Reads a topic of `length` entries from a gateway that sends at most 400 of them in one
-    /// answer. Returns how many entries were read, whether more remain, and how many requests were
-    /// sent.
-    fn list(length: u64, limit: Option<u32>, says_more: bool) -> (usize, bool, usize) {
-        let page = |last: Option<&TopicEntry>, limit| {
-            Query::TopicRead(TopicRead {
-                from: last.map_or(0, |last| last.index + 1),
-                limit,
-                topic: Vec::new(),
-            })
-        };
-        let ask = async |asked: &mut usize, query| {
-            let Query::TopicRead(TopicRead { from, limit, .. }) = query else { panic!("another query") };
-            *asked += 1;
-            let until = length.min(from + u64::from(limit.min(400)));
-            let topic_entries =
-                (from..until).map(|index| TopicEntry { index, ..TopicEntry::default() }).collect();
-            let more = says_more.then_some(until < length);
-            let answer = ReadLocalResponse { height: 7, topic_entries, more, ..ReadLocalResponse::default() };
-            Ok(LocalRead { endpoint: String::new(), answer })
-        };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
-        let pages = Pages::begin(0, limit, page, ask, |answer| &mut answer.topic_entries);
-        let (mut pages, mut entries) = (runtime.block_on(pages).expect("a list"), Vec::new());
-        while let Some(page) = runtime.block_on(pages.next()).expect("a page") {
-            assert!(page.len() <= 400, "a page has the entries of only one answer");
-            entries.extend(page);
-        }
-        assert!(entries.iter().zip(0..).all(|(entry, index)| entry.index == index), "in order, without gaps");
-        (entries.len(), pages.more, pages.pager)
-    }
-
-    #[test]
-    fn a_list_is_whole_or_says_that_there_is_more() {
-        assert_eq!(list(1_000, None, true), (1_000, false, 3));
-        assert_eq!(list(1_000, None, false), (1_000, false, 4));
-        assert_eq!(list(0, None, false), (0, false, 1));
-        for says_more in [true, false] {
-            assert_eq!(list(1_000, Some(150), says_more), (150, true, 1));
-            assert!(list(1_000, Some(999), says_more).1);
-            assert!(!list(1_000, Some(1_000), says_more).1);
-            assert_eq!(list(1_000, Some(0), says_more).0, 0);
-        }
-    }
 }

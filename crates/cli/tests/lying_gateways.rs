@@ -248,6 +248,7 @@ async fn a_liar_neither_alters_a_proven_topic_nor_cuts_its_history_short() {
             let refused =
                 alone.topic("log").without_authors().proven_pages(1, Guarantee::Proven).await.unwrap_err();
             assert!(refused.to_string().contains("do not match the certified state"), "{refused}");
+            assert!(alone.topic("log").without_authors().read_from(1).await.is_err());
         }
     }
 }

@@ -6,7 +6,6 @@ use crate::checks::too_large;
 use crate::failures::{Failures, GatewayError};
 use crate::governance::ChangeError;
 use crate::lease::LeaseError;
-use crate::read::NoAgreement;
 use crate::sealed::{DisclosureError, NoReader, ReaderFileError, SealError};
 use crate::session::SessionError;
 use crate::submit::{Denial, NotCommitted};
@@ -51,9 +50,6 @@ pub enum Error {
     /// The members or the rules were not changed.
     #[error("{0}")]
     Change(#[from] ChangeError),
-    /// Too few members have signed the same list, or the same answer to a query.
-    #[error("{0}")]
-    NoAgreement(#[from] NoAgreement),
     /// A [`crate::SessionPool`] has this many sessions, and unsent transactions block all of them.
     #[error("unsent transactions block all {0} sessions: submit them, or wait until they have expired")]
     SessionsBlocked(usize),
@@ -80,7 +76,6 @@ impl Error {
             Self::Lease(error) => error.code(),
             Self::Write(error) => error.code(),
             Self::Change(error) => error.code(),
-            Self::NoAgreement(_) => ErrorCode::TooOld,
             Self::SessionsBlocked(_) => ErrorCode::TooManySessions,
             Self::Sealed(error) => error.code(),
             Self::ReaderFile(ReaderFileError::File(KeyError::Permissions(..))) => ErrorCode::Permissions,
@@ -203,6 +198,12 @@ pub enum ClientError {
     /// Too few members answered a linearizable read. The field is the quorum size.
     #[error("{}", not_current(*.0))]
     NotCurrent(usize),
+    /// Too few members have confirmed a list or a query in time. The consistency `local` needs only one gateway.
+    #[error("too few members have confirmed the answer: {0}; to take one gateway's word, ask for `local`")]
+    NotAgreed(Failures),
+    /// The members no longer keep the state in which a list began. Begin the list again.
+    #[error("{0}")]
+    StateGone(Failures),
     /// The client tried to prove that a transaction expired, but the ledger's state does not show
     /// that it did.
     #[error("the state does not prove that the transaction expired: {0}")]
@@ -282,6 +283,7 @@ impl ClientError {
             Code::NotFound | Code::OutOfRange if error.cause.as_ref().is_some_and(says_pruned) => {
                 Self::Pruned
             }
+            Code::NotFound if error.has_reason(Reason::StateGone) => Self::StateGone,
             Code::NotFound => Self::NotFound,
             Code::FailedPrecondition => Self::TooOld,
             Code::Unauthenticated => Self::MayNotRead,
@@ -302,6 +304,8 @@ impl ClientError {
             | Self::TooOld(why)
             | Self::NotFound(why)
             | Self::Pruned(why)
+            | Self::NotAgreed(why)
+            | Self::StateGone(why)
             | Self::BadAnswer { others: why, .. } => Some(why),
             _ => None,
         }
@@ -386,7 +390,8 @@ impl ClientError {
             Self::TooLarge { what: TRANSACTION, .. } => ErrorCode::TooLarge,
             Self::TooLarge { .. } => ErrorCode::LimitExceeded,
             Self::BadAnswer { .. } => ErrorCode::AnswerInvalid,
-            Self::TooOld(_) | Self::NotCurrent(_) => ErrorCode::TooOld,
+            Self::TooOld(_) | Self::NotCurrent(_) | Self::NotAgreed(_) => ErrorCode::TooOld,
+            Self::StateGone(_) => ErrorCode::StateGone,
             Self::MayNotRead(_) => ErrorCode::MayNotRead,
             Self::Pruned(_) => ErrorCode::Pruned,
             Self::NotFound(_) => ErrorCode::NotFound,

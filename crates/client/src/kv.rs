@@ -2,12 +2,10 @@
 //! logs called topics.
 
 use crate::client::Client;
-use crate::error::{ClientError, Error};
+use crate::error::ClientError;
 use crate::history::{KeyHistory, TopicHistory};
-use crate::read::{AgreedListing, Changes, Guarantee, KeyValue, Listing, ProvenEntries, TopicEntry, Wanted};
+use crate::read::{Changes, Guarantee, KeyValue, Listing, Pager, ProvenEntries, TopicEntry, Wanted};
 use crate::submit::Outcome;
-use quorate_api::v1::question::What;
-use quorate_api::v1::read_local_request::KvScan;
 use quorate_types::{Operation, Operations, StateKey, TopicLeaf};
 use std::time::Duration;
 
@@ -59,46 +57,27 @@ impl Kv<'_> {
     /// Reads all keys that start with `prefix`, together with their values, in key order. An empty
     /// prefix matches all keys.
     ///
-    /// The list includes every write that was acknowledged before this call. One gateway sends it,
-    /// and nothing proves that it is complete. It is the state after one block, unless the gateway
-    /// cannot hold that state while the client reads. [`Kv::listing`] tells which is the case.
+    /// The list is the state after one block, and includes every write that was acknowledged before this call.
+    /// f + 1 members sign it, so no key is false or missing.
     ///
     /// # Errors
-    /// If fewer than a quorum of members respond. Also if no
-    /// gateway sends the list.
+    /// Fails in the same cases as [`Pager::next`].
     pub async fn list(&self, prefix: impl AsRef<[u8]>) -> Result<Vec<KeyValue>, ClientError> {
-        let Listing { entries, heights } = self.listing(prefix).await?;
-        if !heights.is_snapshot() {
-            tracing::warn!(heights.first, heights.last, "the list mixes the states of several blocks");
-        }
-        Ok(entries)
+        Ok(self.listing(prefix).await?.entries)
     }
 
-    /// Like [`Kv::list`], but also tells from which blocks the list comes. To follow the keys from
-    /// there, start a [`Kv::watch`] at the block after `heights.first`.
+    /// Like [`Kv::list`], but also tells the list's block. To follow the keys from there, start a [`Kv::watch`] at
+    /// the block after `height`.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Kv::list`].
+    /// Fails in the same cases as [`Pager::next`].
     pub async fn listing(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, ClientError> {
-        self.client.list_keys(prefix.as_ref(), false).await
+        self.keys(prefix.as_ref()).all().await
     }
 
-    /// Like [`Kv::listing`], but the gateway sends only the keys.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Kv::list`].
-    pub async fn listing_without_values(&self, prefix: impl AsRef<[u8]>) -> Result<Listing, ClientError> {
-        self.client.list_keys(prefix.as_ref(), true).await
-    }
-
-    /// Like [`Kv::list`], but f + 1 members must sign each page. So the list is true and complete.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Client::agreed_pager`] and [`crate::AgreedPager::page`].
-    pub async fn agreed_list(&self, prefix: impl AsRef<[u8]>) -> Result<AgreedListing, Error> {
-        let prefix = prefix.as_ref();
-        let page = |after| What::Keys(KvScan { prefix: prefix.to_vec(), after, ..KvScan::default() });
-        self.client.agreed_pager().await?.all(page).await
+    /// Like [`Kv::list`], but page by page, and with options.
+    pub fn keys(&self, prefix: impl Into<Vec<u8>>) -> Pager<KeyValue> {
+        Pager::of_keys(self.client, prefix.into())
     }
 
     /// Streams every change to the keys that start with `prefix`, beginning with the block at
@@ -245,10 +224,10 @@ impl Topic<'_> {
         Self { limit: entries, ..self }
     }
 
-    fn wanted(&self, index: u64, hashes: bool) -> Wanted {
+    fn wanted(&self, index: u64) -> Wanted {
         let from = index.max(self.since.length);
         let end = from.saturating_add(self.limit);
-        Wanted { topic: self.name.clone(), since: self.since, from, end, authors: self.authors, hashes }
+        Wanted { topic: self.name.clone(), since: self.since, from, end, authors: self.authors }
     }
 
     /// Appends an entry.
@@ -287,13 +266,13 @@ impl Topic<'_> {
         TopicHistory::new(self.client.clone(), self.name.clone())
     }
 
-    /// Reads the entries starting at `index`. If that skips entries, then one without a proven author
-    /// is wholly a gateway's word: see [`TopicEntry::unproven`].
+    /// Reads the entries starting at `index`. If an author [cannot be proven](TopicEntry::unproven), the
+    /// topic's hash proves the entry, which needs the earlier entries too; [`Topic::since`] shortens that.
     ///
     /// # Errors
     /// Fails in the same cases as [`Topic::read`].
     pub async fn read_from(&self, index: u64) -> Result<Vec<TopicEntry>, ClientError> {
-        self.client.topic_entries(self.wanted(index, index <= self.since.length)).await
+        self.client.topic_entries(self.wanted(index)).await
     }
 
     /// Reads the entries starting at `index`, proves them, and needs memory for only one page. If an
@@ -303,7 +282,7 @@ impl Topic<'_> {
     /// # Errors
     /// Fails in the same cases as [`Topic::read`]. [`Guarantee::Proven`] needs no quorum.
     pub async fn proven_pages(&self, index: u64, guarantee: Guarantee) -> Result<ProvenEntries, ClientError> {
-        self.client.proven_entries(self.wanted(index, true), guarantee).await
+        self.client.proven_entries(self.wanted(index), guarantee).await
     }
 
     /// Like [`Topic::read_from`], but page by page.
@@ -311,6 +290,6 @@ impl Topic<'_> {
     /// # Errors
     /// Fails in the same cases as [`Topic::read_from`].
     pub async fn pages_from(&self, index: u64) -> Result<ProvenEntries, ClientError> {
-        self.client.proven_entries(self.wanted(index, index <= self.since.length), Guarantee::Current).await
+        self.proven_pages(index, Guarantee::Current).await
     }
 }

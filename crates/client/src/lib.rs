@@ -33,9 +33,7 @@
 //! | call | what it guarantees |
 //! |---|---|
 //! | [`Kv::value`], [`Topic::read`], [`Contract::get`] | the same as [`Client::read_current`] |
-//! | [`Kv::agreed_list`], [`Contract::agreed_keys`], [`Contract::agreed_query`] | the same, by the signatures of f + 1 members |
-//! | [`Contract::keys`] | the same for each entry, but a gateway can leave one out |
-//! | [`Kv::list`] | includes every write acknowledged before the call, if the node that answers is honest |
+//! | [`Kv::list`], any [`Pager`], [`Contract::query`] | the same, by the signatures of f + 1 members |
 //! | [`Client::read_current`] | linearizable: includes every write acknowledged before the call |
 //! | [`Client::read_proven`] | the state at one certified block, which may be old |
 //! | [`Client::read_local`] | nothing: one node answers, which may be behind or lie |
@@ -71,9 +69,8 @@
 //!
 //! # Where to find
 //!
-//! - **How does a command know what it signs?** `client/access/lists.rs` collects a list
-//!   from several gateways, and proves its entries. `client/access/governance/recent.rs` decides how new the
-//!   proofs must be.
+//! - **How does a command know what it signs?** `client/access/rows.rs` reads lists that members sign.
+//!   `client/access/governance/recent.rs` decides how new they and the proofs must be.
 //! - **How do joined writes keep their order?** `writer/queue.rs` holds a write back while
 //!   its key or topic is in flight. After an unknown or refused outcome, nothing leaves until
 //!   `writer/settle.rs` has proof that the transaction cannot execute later.
@@ -126,10 +123,8 @@ pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
 pub use link::LinkFault;
 pub use read::{
-    AgreedAnswer, AgreedEntry, AgreedListing, AgreedPager, AppEntry, AppKeys, AppListing, Appended,
-    BlockChanges, Blocks, Call, Calls, Change, Changes, ExpiryGap, Freshness, Guarantee, KeyValue,
-    ListHeights, Listing, LocalRead, NoAgreement, Pager, ProvenEntries, ProvenRead, TopicEntry,
-    VerifiedBlock,
+    AppEntry, AppKeys, Appended, BlockChanges, Blocks, Call, Calls, Change, Changes, ExpiryGap, Freshness,
+    Guarantee, KeyValue, Listing, LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry, VerifiedBlock,
 };
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};

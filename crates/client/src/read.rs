@@ -1,7 +1,5 @@
 //! The ways to read the ledger: local reads, proven reads, linearizable reads and block streams.
 
-mod agreed;
-mod app_keys;
 mod authors;
 mod block;
 mod blocks;
@@ -14,9 +12,9 @@ mod expiry;
 mod feed;
 mod following;
 mod linearizable;
-mod lists;
 mod outline;
 mod pager;
+mod pages;
 mod proven;
 mod proven_entries;
 mod resume;
@@ -24,8 +22,6 @@ mod scan;
 mod sources;
 mod topic;
 
-pub use agreed::{AgreedAnswer, AgreedEntry, AgreedListing, AgreedPager, NoAgreement};
-pub use app_keys::{AppEntry, AppKeys, AppListing};
 pub(crate) use authors::{Authored, Authors};
 pub use block::{Appended, Change, VerifiedBlock};
 pub(crate) use blocks::BlockReader;
@@ -36,9 +32,8 @@ pub(crate) use expiry::read_expiry;
 pub use following::Blocks;
 pub(crate) use following::Followers;
 pub(crate) use linearizable::{ReadBatcher, read_index};
-pub(crate) use lists::read_all_keys;
-pub use lists::{KeyValue, Listing};
-pub use pager::{ListHeights, Pager};
+pub use pager::{AppEntry, AppKeys, KeyValue, Listing, Pager};
+pub(crate) use pages::{Level, Pages};
 pub use proven::{Freshness, Guarantee, LocalRead, ProvenRead};
 pub(crate) use proven::{read_keys, read_local};
 pub use proven_entries::ProvenEntries;

@@ -17,11 +17,11 @@ use tonic::server::{Grpc, ServerStreamingService};
 
 /// The methods that a page may call. The others make a node sign or store something, hand out the
 /// whole state, or need a stream of requests, which gRPC-web lacks.
-const METHODS: [&str; 19] = [
+const METHODS: [&str; 18] = [
     "SubmitAndWait",
     "GetOutcome",
     "ReadLocal",
-    "ReadList",
+    "ReadPages",
     "ProveState",
     "GetMark",
     "RelayMark",
@@ -33,7 +33,6 @@ const METHODS: [&str; 19] = [
     "GetActivity",
     "GetHandovers",
     "GetMembers",
-    "GetAccess",
     "GetRaiseProposals",
     "GetGenesis",
     "GetContractCalls",

@@ -251,7 +251,7 @@ impl<'a> BlockExecution<'a> {
         let mut namespace = Namespace::new(&self.state, name, self.active);
         let leaf = &|key: &[u8]| before.leaves().get(key).cloned();
         let registry = Registry { leaf, config: self.config, time: self.time };
-        let caller = Caller { registry, roles, modules: &before.modules };
+        let caller = Caller { registry, may_call: &|name| roles.may_call(name), modules: &before.modules };
         let (execution, fuel) = reserves.lend(before.client(&transaction.sender), |fuel| {
             caller.call((name, context), (&transaction.payload, fuel), &mut namespace)
         });

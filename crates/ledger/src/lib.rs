@@ -42,6 +42,7 @@ mod error;
 mod execution;
 mod genesis;
 mod governance;
+mod kept;
 mod leaves;
 pub mod machine;
 mod meter;
@@ -68,6 +69,7 @@ pub use block::{ApplicationPanic, ContractCall, ExecutedBlock, OversizedLeaf, SA
 pub use budgets::Account;
 pub use error::{LedgerError, UnknownRules};
 pub use genesis::genesis_header;
+pub use kept::KeptState;
 pub use machine::Machine;
 pub use namespace::Namespace;
 pub use program::Program;

@@ -216,6 +216,12 @@ impl HeldRoles {
     pub(crate) fn may_call(&self, app: &str) -> bool {
         ClientRights(self.0.iter().map(|role| role.in_app(app)).collect()).may_call()
     }
+
+    /// W7: whether the client may call the contract `app`, or read all its keys.
+    pub(crate) fn may_query(&self, app: &str) -> bool {
+        let rights = ClientRights(self.0.iter().map(|role| role.in_app(app)).collect());
+        rights.may_call() || rights.may(Rights::Read, &KeyRange::ALL)
+    }
 }
 
 /// What one client may do in one application.

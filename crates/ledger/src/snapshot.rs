@@ -2,7 +2,8 @@
 
 use quorate_state::tree::{Leaf, Tree};
 use quorate_types::operation::StoredValue;
-use quorate_types::{LedgerTime, Seq, StateKey, TopicLeaf, limits};
+use quorate_types::state::{KV_ENTRY, KV_LEASE, split_namespace};
+use quorate_types::{Lease, LedgerTime, Seq, StateKey, TopicLeaf, limits, operation};
 use std::io;
 use std::sync::Arc;
 
@@ -137,6 +138,29 @@ impl Snapshot {
             last = key;
         }
         Ok(KvScan { entries, next: None })
+    }
+
+    /// The length of the leaf at the state key `key`, which must exist, and the leaf unless it has expired. Without
+    /// its value, a leaf is empty, except that a key of the built-in application keeps its revision and expiry.
+    pub fn live_leaf(&self, key: &[u8], without_value: bool) -> io::Result<(usize, Option<Arc<[u8]>>)> {
+        let missing = || io::Error::new(io::ErrorKind::InvalidData, "a listed key has no value");
+        let found = self.tree.glimpse(key)?.ok_or_else(missing)?;
+        let whole = || found.value.clone().map_or_else(|| self.tree.get(key)?.ok_or_else(missing), Ok);
+        let wanted = || if without_value { Ok(Arc::default()) } else { whole() };
+        let leaf = match split_namespace(key) {
+            Some((operation::APP, [KV_ENTRY, ..])) => {
+                match crate::apps::kv::without_value(&found.outline, self.time) {
+                    Some(stored) if without_value => Some(stored.to_bytes().into()),
+                    stored => stored.map(|_| whole()).transpose()?,
+                }
+            }
+            Some((operation::APP, [KV_LEASE, ..])) => {
+                let lease = Lease::from_bytes(&whole()?).ok().filter(|lease| lease.holds_at(self.time));
+                lease.map(|_| wanted()).transpose()?
+            }
+            _ => Some(wanted()?),
+        };
+        Ok((found.outline.length, leaf))
     }
 
     /// Looks up the append-only log named `topic`. Returns `None` if the log has no entries.

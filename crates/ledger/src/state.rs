@@ -6,6 +6,7 @@ mod rights;
 use crate::config::LedgerConfig;
 use crate::contracts::Modules;
 use crate::governance::members;
+use crate::kept::KeptState;
 use crate::leaves::{Leaves, change, prefixed};
 use crate::registry::{self, is_registered, registry_mode};
 use crate::roles::RoleIndex;
@@ -139,6 +140,19 @@ impl State {
     /// Takes a snapshot. Unlike a `State`, a snapshot can read the application's keys.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot { height: self.height, time: self.time, tree: self.tree.clone() }
+    }
+
+    /// Like [`State::snapshot`], with all that a query needs.
+    pub fn keep(&self) -> KeptState {
+        KeptState {
+            snapshot: self.snapshot(),
+            header_hash: self.header_hash,
+            config: self.config.clone(),
+            modules: self.modules.clone(),
+            roles: self.roles.clone(),
+            version: self.versions().ledger,
+            is_private: self.registry_mode() == RegistryMode::Private,
+        }
     }
 
     /// The entries that the ledger keeps for its own bookkeeping, such as clients and sessions.

@@ -62,6 +62,7 @@ pub use startup::init::{init, init_from_backup, init_recovered, is_initialised};
 pub fn fuzz(bytes: &[u8]) {
     pipeline::history::wire::fuzz(bytes);
     pipeline::marks::wire::fuzz(bytes);
+    pipeline::pages::wire::fuzz(bytes);
     api::auth::need::fuzz(bytes);
     let _ = api::chain::Chain::of(&[bytes.into()]).map(|chain| chain.refusal(Some("localhost"), 0));
 }

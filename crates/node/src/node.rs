@@ -351,7 +351,7 @@ fn start(
         Network::start_on(socket, network_config(config, &loaded))?
     };
     let peer = network.local_address();
-    let (store, transport) = (loaded.directory.store_id(), Arc::new(loaded.member.transport.clone()));
+    let store = loaded.directory.store_id();
     let peers = PeerNetwork { network: network.clone(), events, outgoing };
     let (threads, handles) = threads::start(config, loaded, peers, is_stopping)?;
     let service = Service {
@@ -361,12 +361,12 @@ fn start(
         core: handles.core.clone(),
         state_server: handles.state_server.clone(),
         readiness: Arc::new(Readiness::new(store, keys.vote_keys(), config.clone())),
-        transport,
         subscriptions: Arc::new(Semaphore::new(limits::SUBSCRIPTIONS)),
         reading: Arc::default(),
         raises: Arc::default(),
         tls,
     };
+    service.sign_for_peers(network.clone());
     log_start(&handles.shared, api, peer);
     let server = server::start(listener, service, &config.api, log);
     let server = server.map_err(|error| NodeError::Listen(api, error))?;

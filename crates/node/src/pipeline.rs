@@ -31,6 +31,7 @@ pub(crate) mod inherited;
 pub(crate) mod inputs;
 pub(crate) mod log_thread;
 pub(crate) mod marks;
+pub(crate) mod pages;
 pub(crate) mod pair;
 pub(crate) mod peer_faults;
 pub(crate) mod quota;

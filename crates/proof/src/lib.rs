@@ -12,13 +12,13 @@
 #![warn(missing_docs)]
 
 mod access;
-mod agreement;
 mod any_file;
 pub mod chain;
 mod expiry;
 mod expiry_file;
 pub mod genesis_file;
 mod key_file;
+pub mod page;
 mod portable;
 mod read_index;
 mod receipt;
@@ -30,7 +30,6 @@ mod trust;
 mod trust_file;
 
 pub use access::{AccessError, AccessToken};
-pub use agreement::{Agreement, SignedAnswer};
 pub use any_file::{Facts, ProofFile, ProofFileError, VerifiedProof};
 pub use expiry::{Expiry, ExpiryError, VerifiedExpiry, never_commits};
 pub use key_file::{KeyProof, KeyRights};

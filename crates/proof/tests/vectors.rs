@@ -386,3 +386,50 @@ fn m1_genesis() {
         }),
     );
 }
+
+#[test]
+fn x8_pages() {
+    use quorate_proof::page::{Anchor, Call, Leaves, Page, Question};
+    let trust = quorate_proof::TrustRoot::from_genesis(genesis()).unwrap();
+    let anchor =
+        Anchor { height: Seq::new(258), time: LedgerTime(1_700_000_001_000), header_hash: digest(0xa2) };
+    let [prefix, from, next] = ["", "k", "l"].map(|name| StateKey::Kv(name.as_bytes()).to_bytes());
+    let list = |limit, without_values| {
+        Question::Leaves(Leaves { prefix: prefix.clone(), from: from.clone(), limit, without_values })
+    };
+    let row = |value: &[u8]| {
+        let leaf = StoredValue { value: value.to_vec(), height: 12, index: 3, expires: None };
+        quorate_types::layout::Writer::untagged().long(&from).long(&leaf.to_bytes()).finish()
+    };
+    let (nonce, sender) = ([0xb1; 32], PublicKey([0xb2; 32]));
+    let call = Call { nonce, sender, contract: "tokens".to_owned(), payload: b"{}".to_vec() };
+    let last = |rows| Page { rows, next: Vec::new() };
+    let pages = [
+        ("a list that has reached its limit", list(1, false), Page { rows: row(b"value"), next }),
+        ("the end of a list without values", list(0, true), last(row(b""))),
+        ("a query", Question::Call(call), last(b"\x00100".to_vec())),
+    ];
+    let pages = pages.map(|(what, question, page)| {
+        let signed = page.signed_bytes(&trust, &anchor, &question.to_bytes());
+        json!({
+            "what": what,
+            "question": hex::encode(question.to_bytes()),
+            "rows": hex::encode(page.rows),
+            "next": hex::encode(page.next),
+            "signed_bytes": hex::encode(&signed),
+            "signature": hex::encode(key(21).sign(&signed).0),
+        })
+    });
+    compare(
+        "pages.json",
+        &json!({
+            "ledger": trust.ledger().to_string(),
+            "epoch": 0,
+            "height": anchor.height.get(),
+            "time_ms": anchor.time.0,
+            "header_hash": anchor.header_hash.to_string(),
+            "member": 1,
+            "pages": pages,
+        }),
+    );
+}

@@ -7,6 +7,7 @@ mod body;
 mod bytes;
 mod description;
 mod direct;
+mod lists;
 mod login;
 mod metrics;
 mod operations;
@@ -36,7 +37,7 @@ pub const PREFIX: &str = "/verified/v1";
 
 /// How many bytes of requests the proxy holds at a time.
 const MAX_BODY_BYTES: usize = 256 << 20;
-/// How many lists and queries run at a time. Each gets an answer from every member.
+/// How many lists and queries run at a time. Each holds an answer of up to 4 MiB.
 const MAX_AGREEING: usize = 48;
 /// How many proofs are verified, or values opened, at a time.
 const MAX_VERIFYING: usize = 2;
@@ -138,7 +139,7 @@ fn calls() -> OpenApiRouter<Service> {
         .routes(routes!(writes::sign))
         .routes(routes!(writes::submit))
         .routes(routes!(reads::get))
-        .routes(routes!(reads::list))
+        .routes(routes!(lists::list))
         .routes(routes!(reads::query))
         .routes(routes!(watch::watch))
         .routes(routes!(verify::verify))

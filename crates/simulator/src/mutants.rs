@@ -29,7 +29,7 @@ pub fn activate(mutant: Option<Mutant>) {
 /// Random simulator runs cannot detect these mutants, because the mutants violate none of the
 /// properties that such runs check, or do so only at a very rare moment. Scripted scenarios and unit
 /// tests detect them instead.
-const LEFT_TO_OTHER_TESTS: [Mutant; 15] = [
+const LEFT_TO_OTHER_TESTS: [Mutant; 20] = [
     Mutant::NullBatchIsEmptyBatch,
     Mutant::AcceptOtherStatePart,
     Mutant::ProveExpiryTooLate,
@@ -45,6 +45,11 @@ const LEFT_TO_OTHER_TESTS: [Mutant; 15] = [
     Mutant::ForgetLostRequests,
     Mutant::IgnoreBlockTime,
     Mutant::KeepLateRequests,
+    Mutant::DoubleSignerAgrees,
+    Mutant::StandbySignsPages,
+    Mutant::PageWithoutEnd,
+    Mutant::PageWithoutHeight,
+    Mutant::PageWithoutQuestion,
 ];
 
 /// The mutants that change only what a pair does.

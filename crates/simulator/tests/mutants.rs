@@ -12,13 +12,14 @@ use quorate_crypto::{
 };
 use quorate_ledger::StoredState;
 use quorate_ledger::tree::{PageLog, PageReader, Tree, TreeSizes};
-use quorate_proof::{Agreement, SignedAnswer, TrustRoot};
+use quorate_proof::TrustRoot;
+use quorate_proof::page::{Anchor, Page};
 use quorate_simulator::mutants::{Mutant, run_against};
 use quorate_simulator::{run_seed, scenario};
 use quorate_storage::{BlockStore, Disk, SimulatedDisk, StateStore};
 use quorate_types::{
-    Batch, Digest, Epoch, Genesis, GenesisMember, LedgerId, LedgerTime, Message, NamedKey, Notice,
-    Parameters, Quorums, RegistryMode, ReplicaId, Seq, Statement, Status, Suspicion, View, limits,
+    Batch, Digest, Genesis, GenesisMember, LedgerId, LedgerTime, Message, NamedKey, Notice, Parameters,
+    Quorums, RegistryMode, ReplicaId, Seq, Statement, Status, Suspicion, View, limits,
 };
 use std::io;
 use std::panic::catch_unwind;
@@ -296,8 +297,8 @@ fn the_cache_vouches_for_no_other_signature() -> bool {
     [b"vote", b"else"].map(verifies) == [true, false]
 }
 
-/// X8: one member cannot make an answer agreed, however often it signs it.
-fn one_member_makes_no_agreement() -> bool {
+/// X8: a page needs the signatures of f + 1 members on all that it says.
+fn false_pages_are_refused() -> bool {
     let key = |seed: u8| Ed25519Signer::from_seed(&[seed; 32]);
     let member = |id: u8| GenesisMember {
         name: format!("node{id}"),
@@ -306,7 +307,7 @@ fn one_member_makes_no_agreement() -> bool {
         peer: format!("127.0.0.1:{id}"),
         api: String::new(),
     };
-    let trust = TrustRoot::from_genesis(Genesis {
+    let genesis = Genesis {
         format: quorate_types::GenesisFormat::V1,
         rules: quorate_types::rules::FIRST,
         standby: false,
@@ -322,17 +323,28 @@ fn one_member_makes_no_agreement() -> bool {
         operators: vec![NamedKey { name: "operator".to_owned(), key: key(9).public_key() }],
         approvals: 1,
         registry: RegistryMode::Open,
-    });
-    let (trust, question, answer) = (trust.expect("a valid genesis"), Digest([1; 32]), Digest([2; 32]));
-    let mut agreement = Agreement::new(question, Seq::ZERO);
-    let agreed = [(0, 1), (0, 2), (1, 2)].map(|(member, height)| {
-        let (epoch, height) = (Epoch::ZERO, Seq::new(height));
-        let bytes = SignedAnswer::signed_bytes(&trust.ledger(), epoch, height, &question, &answer);
-        let signature = key(member + 4).sign(&bytes);
-        let signed = SignedAnswer { epoch, member: ReplicaId::new(member.into()), height, answer, signature };
-        agreement.add(&trust, &signed) && agreement.is_agreed(&trust, &answer)
-    });
-    agreed == [false, false, true]
+    };
+    let members = genesis.members[..2].to_vec();
+    let pair = Genesis { standby: true, faults: 0, allow_crash_only: true, members, ..genesis.clone() };
+    let [four, pair] =
+        [genesis, pair].map(|genesis| TrustRoot::from_genesis(genesis).expect("a valid genesis"));
+    let anchor = Anchor { height: Seq::new(5), time: LedgerTime(9), header_hash: Digest([1; 32]) };
+    let page = Page { rows: b"rows".to_vec(), next: b"next".to_vec() };
+    let passes = |trust: &TrustRoot, signers: &[u8], shown: &Page, place: (&Anchor, &[u8])| {
+        let bytes = page.signed_bytes(trust, &anchor, b"?");
+        let vote = |id: &u8| (ReplicaId::new((*id).into()), key(id + 4).sign(&bytes));
+        shown.is_agreed(trust, place, &Vec::from_iter(signers.iter().map(vote)))
+    };
+    let place = (&anchor, &b"?"[..]);
+    let false_ones = [
+        passes(&four, &[0], &page, place),
+        passes(&four, &[0, 0], &page, place),
+        passes(&pair, &[1], &page, place),
+        passes(&four, &[0, 1], &Page { next: Vec::new(), ..page.clone() }, place),
+        passes(&four, &[0, 1], &page, (&Anchor { height: Seq::new(6), ..anchor }, b"?")),
+        passes(&four, &[0, 1], &page, (&anchor, b"!")),
+    ];
+    passes(&four, &[0, 1], &page, place) && passes(&pair, &[0], &page, place) && !false_ones.contains(&true)
 }
 
 type Test = fn() -> bool;
@@ -408,7 +420,12 @@ const SCRIPTS: &[(Mutant, Test)] = &[
     (Mutant::TooFewSealedStores, || reopening::a_recovery_is_prepared(&[0]).is_ok()),
     (Mutant::IgnoreLostVotes, || reopening::a_survivor_has_lost_votes().is_ok()),
     (Mutant::OpenWithoutGap, || quorate_simulator::run_reopening_seed(0).is_ok()),
-    (Mutant::OneMemberAgrees, one_member_makes_no_agreement),
+    (Mutant::OneMemberAgrees, false_pages_are_refused),
+    (Mutant::DoubleSignerAgrees, false_pages_are_refused),
+    (Mutant::StandbySignsPages, false_pages_are_refused),
+    (Mutant::PageWithoutEnd, false_pages_are_refused),
+    (Mutant::PageWithoutHeight, false_pages_are_refused),
+    (Mutant::PageWithoutQuestion, false_pages_are_refused),
     (Mutant::TolerateBadService, || worst::stays_within_limits("reconnections")),
     (Mutant::ForgetLostRequests, || worst::stays_within_limits("expiring-writes")),
     (Mutant::IgnoreBlockTime, || worst::stays_within_limits("frozen-time")),

@@ -29,6 +29,7 @@ mod page;
 mod pages;
 mod prefetch;
 mod row;
+mod sharing;
 pub(crate) mod sweep;
 
 use merkle::{Change, Replaced};

@@ -535,7 +535,24 @@ def genesis_3() -> None:
     equal("header of block 0", h(header + merkle_root([]) * 2 + root + h(seats) + u32(0)), file["header_hash"])
 
 
+def pages() -> None:
+    file, prefix = load("pages.json"), b"\2kv\1"
+    equal("ledger of the pages", load("genesis.json")["ledger"], file["ledger"])
+    head = tag("quorate/page/v1") + bytes.fromhex(file["ledger"]) + u64(file["epoch"])
+    head += u64(file["height"]) + u64(file["time_ms"]) + bytes.fromhex(file["header_hash"])
+    written, start = u64(12) + u32(3), long(prefix) + long(prefix + KEY)
+    expected = [
+        (b"\1\0" + u32(1) + start, long(prefix + KEY) + long(written + long(VALUE)), prefix + b"l"),
+        (b"\1\1" + u32(0) + start, long(prefix + KEY) + long(written + long(b"")), b""),
+        (b"\2" + d(0xB1) + d(0xB2) + long(b"tokens") + long(b"{}"), b"\x00100", b""),
+    ]
+    for (question, rows, following), vector in zip(expected, file["pages"], strict=True):
+        for name, ours in ("question", question), ("rows", rows), ("next", following):
+            equal(f"{vector['what']}: {name}", ours, vector[name])
+        equal(vector["what"], head + h(question) + h(rows) + h(following), vector["signed_bytes"])
+
+
 BASICS = statements, transactions, results, blocks, view_changes, state, pair
-for part in (*BASICS, ranges, permissions, roles, usage, coord, contracts, calls, genesis_3):
+for part in (*BASICS, ranges, permissions, roles, usage, coord, contracts, calls, genesis_3, pages):
     part()
 print("the vectors are what docs/reference/formats.md says")

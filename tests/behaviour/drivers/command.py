@@ -47,14 +47,11 @@ CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
     "transaction": ("tx show {0}", None),
     "get": ("kv get {0} --consistency {1}", lambda said: said["value"]),
     "list": ("kv list {0}", pairs),
-    "topics": ("topic list", topics),
-    "agreed_list": ("kv list {0} --consistency agreed", pairs),
-    "agreed_keys": ("app keys --app {0} --consistency agreed", pairs),
-    "agreed_topics": ("topic list {0} --consistency agreed", topics),
-    "agreed_query": ("contract query {0} {1} --consistency agreed", lambda said: [True, raw(said["output"]).hex()]),
-    "entries": ("topic read {0} --from-index {1} --consistency current", authored("entries", "entry")),
+    "first_keys": ("kv list {0} --limit {1}", pairs),
+    "topics": ("topic list {0}", topics),
+    "entries": ("topic read {0} --from-index {1}", authored("entries", "entry")),
     "count": (
-        "topic read {0} --consistency current",
+        "topic read {0}",
         lambda said: sum(int(one["entry"]) == index for index, one in enumerate(said.pop("entries"))),
     ),
     "history": ("history {0} --down-to {1}", authored("writes", "value")),
@@ -67,8 +64,8 @@ CALLS: dict[str, tuple[str, Callable[[Any], Any] | None]] = {
     "lock": ("lock {0} --ttl {1}ms -- sh -c {hold} {2}", str),
     "lease": ("lease show {0}", None),
     "rights": ("client show {0}", None),
-    "query": ("contract query {0} x", None),
-    "contract_keys": ("app keys --app {0}", None),
+    "query": ("contract query {0} {1}", lambda said: [True, raw(said["output"]).hex()]),
+    "contract_keys": ("app keys --app {0}", pairs),
     "why": ("why", None),
     **{
         f"{name}s": (f"{name} list", None)
@@ -88,6 +85,8 @@ def call(request: dict[str, Any]) -> dict[str, Any]:
     words, gist = CALLS[name]
     args = ["latest"] if (name, args) == ("block", [0]) else args
     command = program(request) + [word.format(*args, hold=HOLD) for word in words.split()]
+    if (name, len(args)) in (("list", 2), ("query", 3)):
+        command += ["--consistency", args[-1]]
     with tempfile.TemporaryFile("w+") as lines:
         lines.writelines(f"{entry}\n" for entry in range(args[1] if name == "write" else 0))
         lines.seek(0)

@@ -56,17 +56,19 @@ def submit(address: str, signed: str) -> Answer:
         return {"crash": f"the proxy refuses its own receipt: {error.problem}"}
 
 
-def pages(address: str, **asked: str) -> Answer:
+def pages(address: str, **asked: Any) -> Answer:
     found = [post(address, "list", **asked)]
-    while found[-1]["more"]:
-        found.append(post(address, "list", **asked, after_hex=raw(found[-1], "next").hex()))
+    while found[-1]["more"] and "limit" not in asked:
+        found.append(post(address, "list", **asked, after=found[-1]["next"]))
 
     def gist(one: dict[str, Any]) -> list[str]:
         if "topic" in asked:
             return [one["entry"], public_key_from_text(one["sender"]).hex()]
         return [raw(one, name).decode(errors="replace") for name in ("key", "value")]
 
-    return {"gist": [gist(one) for page in found for one in page["entries"]], "whole": found}
+    # The first page's fields speak for the list.
+    whole = found[0] | {"later": found[1:]}
+    return {"gist": [gist(one) for page in found for one in page["entries"]], "whole": whole}
 
 
 def watch(address: str, prefix: str, start: int, count: int) -> Answer:
@@ -94,14 +96,16 @@ def ask(address: str, words: list[Any]) -> Answer:
         case ["get", key, "current"]:
             read = post(address, "get", key=key)
             return {"gist": read.get("value"), "whole": read}
-        case ["agreed_list", prefix]:
-            return pages(address, prefix=prefix)
-        case ["agreed_keys", app]:
+        case ["list", prefix, *level]:
+            return pages(address, prefix=prefix, **dict(zip(["consistency"], level, strict=False)))
+        case ["first_keys", prefix, count]:
+            return pages(address, prefix=prefix, limit=count)
+        case ["contract_keys", app]:
             return pages(address, app=app)
-        case ["agreed_entries", topic]:
+        case ["entries", topic, 0]:
             return pages(address, topic=topic)
-        case ["agreed_query", app, payload]:
-            answer = post(address, "query", app=app, request=payload)
+        case ["query", app, payload, *level]:
+            answer = post(address, "query", app=app, request=payload, **dict(zip(["consistency"], level, strict=False)))
             return {"gist": [answer["ok"], raw(answer, "output").hex()], "whole": answer}
         case ["watch", prefix, start, count]:
             return watch(address, prefix, start, count)

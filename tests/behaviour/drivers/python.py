@@ -98,6 +98,10 @@ def role(one: Role) -> list[Any]:
     return [one.name, one.budget, [[it.app, *plain(it.range).values(), it.read, it.write] for it in one.grants]]
 
 
+def guarantee_of(level: list[str]) -> dict[str, Any]:
+    return {"guarantee": level[0]} if level else {}
+
+
 def unhex(digits: str | None) -> bytes | None:
     return None if digits is None else bytes.fromhex(digits)
 
@@ -199,19 +203,10 @@ def call(client: Client, connect: Connect, words: list[Any]) -> Answer:
             return decided(client.submit(SignedTransaction(Transaction.from_signed_bytes(signed[:-64]), signed[-64:])))
         case ["get", key, guarantee]:
             return both(getattr(client, f"get_{guarantee}")(key), lambda read: text(read.value))
-        case ["list", prefix]:
-            return both(client.items(prefix), pairs)
-        case ["agreed_list", prefix]:
-            return both(client.items(prefix, guarantee="agreed"), pairs)
-        case ["agreed_keys", name]:
-            return both(client.contract(name).keys(guarantee="agreed"), pairs)
-        case ["agreed_topics", prefix]:
-            return each(client.topics(prefix, guarantee="agreed"), text)
-        case ["agreed_query", name, payload]:
-            answer = client.contract(name).query(payload, guarantee="agreed")
-            return both(answer, lambda _: [bool(answer), answer.output.hex()])
-        case ["topics"]:
-            return each(client.topics(), text)
+        case ["list", prefix, *level]:
+            return both(client.items(prefix, **guarantee_of(level)), pairs)
+        case ["topics", prefix]:
+            return each(client.topics(prefix), text)
         case ["entries", topic, start]:
             return each(client.entries(topic, start), lambda one: [text(one.entry), one.sender.hex()])
         case ["count", topic]:
@@ -269,9 +264,10 @@ def call(client: Client, connect: Connect, words: list[Any]) -> Answer:
         case ["contract_watch", name]:
             return both(next(client.contract(name).watch()))
         case ["contract_keys", name]:
-            return both(client.contract(name).keys())
-        case ["query", name]:
-            return both(client.contract(name).query("x"))
+            return both(client.contract(name).keys(), pairs)
+        case ["query", name, payload, *level]:
+            answer = client.contract(name).query(payload, **guarantee_of(level))
+            return both(answer, lambda _: [bool(answer), answer.output.hex()])
         case ["write_by", way, name, digits, options]:
             try:
                 write_by(client, connect, way, name, bytes.fromhex(digits), options)

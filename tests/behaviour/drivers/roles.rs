@@ -2,7 +2,7 @@
 
 use crate::{Request, marked, proven};
 use quorate_client::roles::{Grant, Role};
-use quorate_client::{Client, Error, Unproven, public_key_from_text};
+use quorate_client::{Client, Error, public_key_from_text};
 use serde_json::{Value, json};
 
 fn role(role: &Role) -> Value {
@@ -30,7 +30,7 @@ pub(crate) async fn call(client: &Client, request: &Request) -> Result<Value, Er
         }
         "roles" => {
             let roles = access.roles().await?;
-            marked(Vec::from_iter(roles.iter().map(role)), &roles, roles.unproven())
+            marked(Vec::from_iter(roles.iter().map(role)), &roles, access.unproven())
         }
         "role" => json!({ "gist": role(&access.role(name).await?) }),
         "holders" => {

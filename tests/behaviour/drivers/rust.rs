@@ -9,8 +9,7 @@ use futures_util::stream::{self, StreamExt};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
     Client, Denial, Error, ErrorCode, Freshness, Guarantee, LedgerId, Operation, Operations, Outcome,
-    PastWrite, Reason, Signature, SignedTransaction, StateKey, Transaction, TransactionId, Unproven,
-    WriteError,
+    PastWrite, Reason, Signature, SignedTransaction, StateKey, Transaction, TransactionId, WriteError,
 };
 use serde_json::{Value, json};
 use std::fmt::Debug;
@@ -111,13 +110,6 @@ fn parsed(lines: &mut std::str::Lines<'_>) -> Value {
     if fields.is_empty() { items.into() } else { fields.into() }
 }
 
-fn listed<T: Debug>(list: &[T]) -> Value
-where
-    [T]: Unproven,
-{
-    marked((), list, list.unproven())
-}
-
 fn proven(gist: impl serde::Serialize, whole: impl Debug) -> Value {
     marked(gist, whole, &[])
 }
@@ -192,6 +184,7 @@ async fn call(request: Request) -> Result<Value, Error> {
     let client = &kept.client;
     let word = |at: usize| request.args[at].as_str().expect("a string");
     let number = |at: usize| request.args[at].as_u64().expect("a number");
+    let is_local = request.args.last().is_some_and(|last| last == "local");
     let (kv, access, mut items) = (client.kv(), client.access(), Vec::new());
     Ok(match request.call.as_str() {
         "connect" | "close" => json!({}),
@@ -211,7 +204,7 @@ async fn call(request: Request) -> Result<Value, Error> {
         "outcome" => {
             decided(client.outcome(TransactionId(id(word(0)).expect("an id")), Duration::ZERO).await?)
         }
-        "get" if word(1) == "local" => {
+        "get" if is_local => {
             let read = client.read_local(Query::KvGet(word(0).into())).await?;
             marked(read.answer.entries.first().map(|entry| text(&entry.value)), &read, read.unproven())
         }
@@ -224,21 +217,37 @@ async fn call(request: Request) -> Result<Value, Error> {
             };
             marked(read.kv(0).map(|stored| text(&stored.value)), &read, read.unproven())
         }
-        "list" => {
-            let list = kv.listing(word(0)).await?;
-            let gist: Vec<_> = list.entries.iter().map(|one| [text(&one.key), text(&one.value)]).collect();
+        "list" | "first_keys" => {
+            let keys = kv.keys(word(0)).limit(if request.call == "list" {
+                0
+            } else {
+                number(1).try_into().expect("a limit")
+            });
+            let list = if is_local { keys.local() } else { keys }.all().await?;
+            let gist = Vec::from_iter(list.entries.iter().map(|one| [text(&one.key), text(&one.value)]));
             marked(gist, &list, list.unproven())
         }
-        "agreed_list" | "agreed_keys" => {
-            let list = match request.call.as_str() {
-                "agreed_list" => kv.agreed_list(word(0)).await?,
-                _ => client.contract(word(0)).agreed_keys("").await?,
-            };
-            proven(Vec::from_iter(list.entries.iter().map(|one| [text(&one.key), text(&one.value)])), &list)
+        "contract_keys" => {
+            let list = client.contract(word(0)).keys("").all().await?;
+            let gist = Vec::from_iter(list.entries.iter().map(|one| [text(&one.key), text(&one.value)]));
+            marked(gist, &list, list.unproven())
         }
-        "agreed_query" => {
-            let answer = client.contract(word(0)).agreed_query(word(1)).await?;
-            proven((answer.failure.is_none(), hex::encode(&answer.output)), &answer)
+        "topics" => {
+            let list = client.topics(word(0)).all().await?;
+            marked(Vec::from_iter(list.entries.iter().map(|(name, _)| text(name))), &list, list.unproven())
+        }
+        "leases" => {
+            let list = client.leases("").all().await?;
+            marked((), &list, list.unproven())
+        }
+        "query" => {
+            let (contract, payload) = (client.contract(word(0)), word(1));
+            let answer = if is_local {
+                contract.query_local(0, payload).await?
+            } else {
+                contract.query(payload).await?
+            };
+            marked((answer.failure.is_none(), hex::encode(&answer.output)), &answer, answer.unproven())
         }
         "entries" => {
             for one in client.topic(word(0)).read_from(number(1)).await? {
@@ -329,22 +338,14 @@ async fn call(request: Request) -> Result<Value, Error> {
         }
         "contract_get" => proven((), client.contract(word(0)).get(word(1)).await?),
         "contract_watch" => proven((), client.contract(word(0)).watch(1).next().await?),
-        "clients" => listed(&access.clients().await?),
-        "operators" => listed(&access.operators().await?),
-        "proposals" => listed(&access.proposals().await?),
+        "clients" => marked((), access.clients().await?, access.unproven()),
+        "operators" => marked((), access.operators().await?, access.unproven()),
+        "proposals" => marked((), access.proposals().await?, access.unproven()),
         "members" => {
             let known = access.membership().await?;
             marked((), &known, known.unproven())
         }
-        "contracts" => listed(&access.contracts().await?),
-        "contract_keys" => {
-            let list = client.contract(word(0)).keys("").all().await?;
-            marked((), &list, list.unproven())
-        }
-        "query" => {
-            let answer = client.contract(word(0)).query("x").await?;
-            marked((), &answer, answer.unproven())
-        }
+        "contracts" => marked((), access.contracts().await?, access.unproven()),
         "state" => {
             let (mut download, mut leaves) = (client.download_checkpoint().await?, Vec::new());
             while let Some(more) = download.next().await? {

@@ -226,6 +226,8 @@ fn d8_a_block_that_nobody_can_read_misleads_no_client_and_holds_up_no_replica() 
                     "log",
                     "--from",
                     "5",
+                    "--consistency",
+                    "local",
                 ],
                 7,
             )

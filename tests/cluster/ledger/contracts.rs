@@ -8,7 +8,7 @@ mod reads;
 use crate::ledger::http::{Answer, ask, send};
 use crate::operate::proposals::{has, json, refusal, text};
 use crate::tools::commands::check;
-use quorate_client::{Client, ClientError, Ed25519Signer, FailReason, Session};
+use quorate_client::{Client, Ed25519Signer, FailReason, Session};
 use serde_json::json;
 use support::harness::{Net, Place, TIME_LIMIT};
 
@@ -53,8 +53,17 @@ fn the_command_line_calls_queries_watches_and_proves() {
     assert_eq!(text(&net, 1, "-q contract query count o\x1b[2J"), "\"\\u001b[2J\"\n");
     has(
         &refusal(&net, 1, "contract query count e", 5),
-        &["has exceeded a limit", "out of fuel (according to"],
+        &["has exceeded a limit", "out of fuel (f + 1 members agree)"],
     );
+    has(&refusal(&net, 1, "contract query count e --consistency local", 5), &["out of fuel (according to"]);
+    let [agreed, local] = ["agreed", "local"]
+        .map(|level| json(&net, 1, &format!("contract query count a --consistency {level}")));
+    assert!(agreed["fuel"].is_null() && agreed["unproven"].is_null(), "{agreed}");
+    assert!(local["fuel"].as_u64() > Some(0) && local["unproven"][0] == "*", "{local}");
+    // Outside the testnet's folder, the command finds no key.
+    let genesis = net.dir().join("genesis.toml");
+    let keyless = place.run(&["--genesis", genesis.to_str().unwrap(), "contract", "query", "count", "a"]);
+    assert_eq!(keyless.stdout, b"1\n", "{keyless:?}");
     for line in ["call none a", "query none a", "watch none", "show none", "pause none"] {
         has(&refusal(&net, 1, &format!("contract {line}"), 3), &["the ledger has no contract none"]);
     }
@@ -104,9 +113,16 @@ fn http_calls_queries_and_counts() {
         [
             query("none", "a").status,
             query("kv", "a").status,
-            ask(&address, "POST /v1/query/count", "a").status
+            ask(&address, "POST /v1/query/count", "a").status,
+            Answer::of(send(
+                &address,
+                "POST /v1/query/count",
+                "Host: localhost\r\nAuthorization: x\r\n",
+                "a"
+            ))
+            .status,
         ],
-        [404, 404, 401]
+        [404, 404, 200, 401]
     );
     let listed = ask(&address, "GET /v1/contracts", "").json();
     assert_eq!(listed["contracts"][0]["hash"], quorate_crypto::sha256(&counter(1)).to_string());
@@ -140,5 +156,5 @@ async fn the_rust_client_resumes_uploads_and_signs_a_busy_call_again() {
     assert!(count.call([0]).await.unwrap_err().to_string().contains("zero byte"));
 
     let stranger = client.signing_as(Ed25519Signer::generate(), Session::random());
-    assert!(matches!(stranger.contract("count").query("a").await, Err(ClientError::MayNotRead(_))));
+    assert_eq!(stranger.contract("count").query("a").await.unwrap().output, b"1");
 }

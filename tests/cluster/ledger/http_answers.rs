@@ -38,7 +38,7 @@ fn answers_need_no_sdk() {
     let net = place.testnet(&[&ALONE[..], &["--operators", "3"]].concat());
     outcomes_have_the_outputs_of_the_command_line(&net);
     a_lease_is_taken_renewed_and_released(&net);
-    pages_say_whether_the_state_has_moved(&net);
+    all_pages_of_a_list_show_one_block(&net);
     control_characters_are_escaped(&net);
     a_proof_waits_for_its_block(&net);
     members_and_proposals_are_listed(&net);
@@ -134,7 +134,7 @@ fn a_lease_is_taken_renewed_and_released(net: &Net<'_>) {
     assert_eq!(post(net, json!([guard])).json()["code"], "Q0419");
 }
 
-fn pages_say_whether_the_state_has_moved(net: &Net<'_>) {
+fn all_pages_of_a_list_show_one_block(net: &Net<'_>) {
     let append = |topic| json!({"append": {"topic": topic, "entry": "b"}});
     let acquire = json!({"acquire": {"name": "z", "holder": "3".repeat(32), "lasts-ms": 600_000}});
     committed(net, json!([append("log"), append("other"), acquire]));
@@ -142,19 +142,28 @@ fn pages_say_whether_the_state_has_moved(net: &Net<'_>) {
     let key = net.json(&["key", "show", "shop.pem"])["public"].as_str().unwrap().to_owned();
     let added = net.json(&["client", "add", "shop", &key, "--key", "keys/operator.pem"]);
     net.json(&["operator", "approve", added["proposal"].as_str().unwrap(), "--key", "keys/operator2.pem"]);
-    let nexts = ["kv", "topics", "topics/log", "leases", "clients", "operators"].map(|list| {
-        let first = get(net, &format!("/v1/{list}?limit=1&read=current")).json();
+    let lists = ["kv", "app", "topics", "leases", "clients", "operators"];
+    let seconds = lists.map(|list| {
+        let first = get(net, &format!("/v1/{list}?limit=1")).json();
         let next = first["next"].as_str().expect(list).to_owned();
         let second = get(net, &next);
-        assert_eq!((&first["moved"], &second.json()["moved"]), (&json!(false), &json!(false)), "{list}");
+        assert_eq!(first["height"], second.json()["height"], "{list}");
         assert!(second.head.contains("quorate-consistency: current"), "{list}: {}", second.head);
-        next
+        (next, second.json())
     });
-    let height = committed(net, json!([]))["height"].clone();
-    for next in nexts {
-        let page = get(net, &next).json();
-        assert_eq!((&page["moved"], &page["height"]), (&json!(true), &height), "{next}");
+    let release = json!({"release": {"name": "z", "holder": "3".repeat(32)}});
+    let unlisted = committed(net, json!([{"put": {"key": "text", "value": "2"}}, append("other"), release]));
+    committed(net, json!([]));
+    for (list, (next, second)) in lists.into_iter().zip(seconds) {
+        assert_eq!(get(net, &next).json(), second, "{next}");
+        let lost = get(
+            net,
+            &next.replace(&format!("=at{}.", second["height"]), &format!("=at{}.", unlisted["height"])),
+        );
+        assert_eq!((lost.status, &lost.json()["code"]), (410, &json!("Q0511")), "{list}");
+        assert_eq!(get(net, &format!("/v1/{list}?after=61")).status, 400, "{list}");
     }
+    assert_eq!(get(net, "/v1/kv?from=text").json()["entries"][0]["value"], "2");
 }
 
 fn control_characters_are_escaped(net: &Net<'_>) {

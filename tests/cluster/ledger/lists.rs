@@ -1,4 +1,4 @@
-//! Tests that a list of several pages is the state after one block, or says that it is not.
+//! Tests that a list of several pages is the state after one block, or an error.
 
 use crate::tools::commands::check;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ fn submit(net: &Net<'_>, operations: impl IntoIterator<Item = Value>) {
     net.json(&["tx", "submit", "--file", "operations.json"]);
 }
 
-/// Runs a list command, and calls `meanwhile` between its first two pages: the first page does not fit
+/// Runs a list command, and calls `meanwhile` while it prints: the list does not fit
 /// into the pipe. Returns the list, and what the command said.
 fn interrupted(net: &Net<'_>, arguments: &[&str], meanwhile: impl FnOnce()) -> (Value, String) {
     let mut command = net.command(&[&["-o", "json"], arguments].concat());
@@ -29,7 +29,7 @@ fn interrupted(net: &Net<'_>, arguments: &[&str], meanwhile: impl FnOnce()) -> (
 }
 
 #[test]
-fn a_list_is_one_moment_or_says_that_it_is_not() {
+fn a_list_is_one_moment_or_fails() {
     let place = Place::new();
     let net = place.testnet(&["-n", "1", "--allow-crash-only"]);
     let put = |key: String| json!({ "put": { "key": key, "value": "x" } });
@@ -44,12 +44,14 @@ fn a_list_is_one_moment_or_says_that_it_is_not() {
     ] {
         let (list, said) = interrupted(&net, arguments, || submit(&net, [write]));
         assert_eq!(list[field].as_array().unwrap().len(), 1_001, "{arguments:?}");
-        assert!(list["snapshot"] == true && list["current"] == true && !said.contains("warning"), "{said}");
-        assert_eq!((&list["first_height"], &list["last_height"]), (&list["height"], &list["height"]));
+        assert!(list["unproven"].is_null() && !said.contains("warning"), "{said}");
     }
 
     let read = ["topic", "read", "log", "--from-index", "998", "--limit", "3"];
-    let (local, proven) = (net.json(&read), net.json(&[&read[..], &["--consistency", "current"]].concat()));
+    let (proven, local) = (net.json(&read), net.json(&[&read[..], &["--consistency", "local"]].concat()));
+    assert_eq!(net.json(&[&read[..], &["--consistency", "agreed"]].concat()), proven);
+    assert_eq!((&local["next"], &local["unproven"]), (&json!(1_001), &json!(["*"])));
+    assert_eq!(net.json(&words("topic read log --consistency local"))["entries"][1_001]["index"], 1_001);
     assert_eq!((&proven["entries"], &proven["next"]), (&local["entries"], &json!(1_001)));
     assert_eq!((&proven["entries"][2]["index"], &proven["consistency"]), (&json!(1_000), &json!("current")));
     assert!(proven["leaf"].is_null(), "a list that ends early has no leaf");
@@ -62,19 +64,47 @@ fn a_list_is_one_moment_or_says_that_it_is_not() {
     let later = quick(&since);
     check(&place, &later);
     assert!(later["entries"][0]["index"] == 1_002 && later["entries"][0]["unproven"].is_array(), "{later}");
-    for (wrong, why) in [(&since[..], "needs a proven list"), ("--since 1002", "80 hex digits")] {
+    let local_since = format!("{since} --consistency local");
+    for (wrong, why) in [(&local_since[..], "needs a proven list"), ("--since 1002", "80 hex digits")] {
         let refused = net.run(&words(&format!("topic read log {wrong}")));
         assert!(!refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains(why));
     }
-    assert_eq!(net.json(&["client", "list"])["snapshot"], true);
+
+    // `--at` goes on in the state of the first part, and `--after` alone in a new one.
+    let said = String::from_utf8(net.run(&words("kv list job/ --limit 1001")).stderr).unwrap();
+    let (_, options) = said.trim().split_once("add: ").unwrap();
+    let (after, height) = options.split_once(" --at ").unwrap();
+    submit(&net, [put("job/later".to_owned())]);
+    let rest = |options: &str| net.json(&words(&format!("kv list job/ {options}")));
+    let (same, newer) = (rest(options), rest(after));
+    assert_eq!([&same, &newer].map(|list| list["entries"].as_array().unwrap().len()), [1, 2]);
+    assert_eq!(same["height"].to_string(), height);
+    assert_eq!(rest("--limit 0")["entries"], json!([]));
 
     // A node that restarts forgets the state that it held.
-    let (list, said) = interrupted(&net, &["kv", "list", "job/"], || {
-        net.succeed(&["testnet", "restart", "0"]);
-        until("the node votes", || net.status().0);
-        submit(&net, [put("job/later".to_owned())]);
-    });
-    let (first, last) = (list["first_height"].as_u64().unwrap(), list["last_height"].as_u64().unwrap());
-    assert!(list["snapshot"] == false && first < last, "{first} to {last}");
-    assert!(said.contains("not one moment") && said.contains(&format!("blocks {first} to {last}")), "{said}");
+    net.succeed(&["testnet", "restart", "0"]);
+    until("the node votes", || net.status().0);
+    let gone = net.fail(&words(&format!("kv list job/ {options}")), 3);
+    assert!(gone["code"] == "Q0511" && gone["fix"].to_string().contains("leave out --at"), "{gone}");
+}
+
+#[test]
+fn lists_are_proven_and_need_local_without_a_quorum() {
+    let place = Place::new();
+    let net = place.testnet(&[]);
+    let lines = ["kv list", "topic list", "lease list", "topic read log", "app list", "contract list"];
+    for line in lines {
+        let list = net.json(&words(line));
+        check(&place, &list);
+        assert!(list["unproven"].is_null(), "{list}");
+    }
+    net.json(&words("kv put a 1"));
+    for node in ["2", "3"] {
+        net.succeed(&["testnet", "kill", node]);
+    }
+    for line in lines {
+        let refused = net.fail(&words(&format!("--timeout 1s {line}")), 75);
+        assert!(refused["fix"].to_string().contains("--consistency local"), "{refused}");
+        assert_eq!(net.json(&words(&format!("{line} --consistency local")))["unproven"], json!(["*"]));
+    }
 }

@@ -137,6 +137,6 @@ fn a_list_is_whole_or_says_how_to_go_on() {
     assert_eq!(list(&["topic", "list", "--limit", "1"], "topics"), (1, true, json!("log")));
     assert_eq!(list(&["topic", "list", "--after", "log"], "topics").0, 150);
     assert_eq!(list(&["block", "list", "--from", "1", "--limit", "1"], "blocks"), (1, true, json!(2)));
-    let advice = "quorate kv list --limit 140 2>&1 > out | grep 'add: --after many/139'";
+    let advice = "quorate kv list --limit 140 2>&1 > out | grep 'add: --after many/139 --at [0-9]'";
     sh(&net, advice);
 }

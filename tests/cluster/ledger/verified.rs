@@ -112,7 +112,7 @@ impl Caller {
             if page["more"] == false {
                 return (entries, pages);
             }
-            (request["after"], request["after_hex"]) = (page["next"].clone(), page["next_hex"].clone());
+            request["after"] = page["next"].clone();
         }
     }
 }
@@ -232,7 +232,7 @@ fn lists_are_whole_across_pages_and_a_change_of_members() {
     let called = caller.write(&json!({ "app": "count", "request": "a" }));
     assert!(caller.call("list", &json!({ "limit": 1 }))["height"].as_u64() >= called["height"].as_u64());
     for change in ["member remove node4 --wait", "testnet kill 1"] {
-        let (keys, pages) = caller.list(json!({ "prefix_hex": "ff" }));
+        let (keys, pages) = caller.list(json!({ "prefix_hex": "ff", "limit": 3 }));
         assert_eq!(
             (column(&keys, "key_hex"), pages),
             ((0..7).map(|number| format!("ff{number:02}")).collect(), 3)
@@ -254,18 +254,66 @@ fn lists_are_whole_across_pages_and_a_change_of_members() {
         ("lease list", "leases"),
         ("app keys --app count", "entries"),
     ] {
-        let (usual, agreed) = (json(&net, 1, line), json(&net, 1, &format!("{line} --consistency agreed")));
-        assert!(agreed[items] == usual[items] && agreed[items][0].is_object(), "{line}");
+        let (local, agreed) = (json(&net, 1, &format!("{line} --consistency local")), json(&net, 1, line));
+        assert!(agreed[items] == local[items] && agreed[items][0].is_object(), "{line}");
         assert_eq!([&agreed["consistency"], &agreed["unproven"]], [&json!("agreed"), &Value::Null]);
     }
     let part = json(&net, 1, "kv list --consistency agreed --keys-only --limit 2");
-    assert_eq!(json!([part["more"], part["next"], part["snapshot"]]), json!([true, { "hex": "ff01" }, true]));
+    assert_eq!(json!([part["more"], part["next"]]), json!([true, { "hex": "ff01" }]));
     assert_eq!(json(&net, 1, "contract query count a --consistency agreed")["output"], "1");
     has(&refusal(&net, 1, "contract query count r --consistency agreed", 5), &["no (f + 1 members agree)"]);
     has(
         &refusal(&net, 1, "contract query none a --consistency agreed", 3),
         &["the ledger has no contract none"],
     );
+}
+
+#[test]
+fn a_list_shows_one_block_or_fails() {
+    let place = Place::new();
+    let net = place.testnet(&[]);
+    deploy_counter(&net);
+    let (proxy, hasty) =
+        (Proxy::start(&net, ""), Proxy::of(net.command(&["-o", "json", "--timeout", "3s"]), ""));
+    let (mut caller, large) = (proxy.connect(), "x".repeat(100_000));
+    // More than one answer of a gateway holds.
+    for number in 10..55 {
+        caller.put(&format!("k{number}"), &large);
+    }
+    let first = caller.call("list", &json!({ "from": "k11" }));
+    assert_eq!(json!([first["entries"][0]["key"], first["more"]]), json!(["k11", true]));
+    let (delete, append) =
+        (json!({ "op": "delete", "key": "k54" }), json!({ "op": "append", "topic": "t", "entry": "" }));
+    let unlisted = caller.write(&json!({ "operations": [delete, append] }));
+    caller.put("z", "");
+    // Another proxy can go on with the list.
+    let second = Proxy::start(&net, "").connect().call("list", &json!({ "after": first["next"] }));
+    let keys = [&first, &second].into_iter().flat_map(|page| page["entries"].as_array().unwrap());
+    assert!(keys.map(|one| one["key"].as_str().unwrap()).eq((11..55).map(|number| format!("k{number}"))));
+    assert_eq!(
+        json!([second["height"], second["more"], second["unproven"]]),
+        json!([first["height"], false, null])
+    );
+    let lost = caller.answers(410, "list", &json!({ "after": format!("at{}.6b", unlisted["height"]) }));
+    assert_eq!(lost["code"], "Q0511");
+
+    let reads = [
+        ("list", json!({ "prefix": "k10" })),
+        ("list", json!({ "topic": "t" })),
+        ("query", json!({ "app": "count", "request": "a" })),
+    ];
+    net.succeed(&["testnet", "kill", "2"]);
+    net.succeed(&["testnet", "kill", "3"]);
+    for (route, mut request) in reads {
+        has(
+            hasty.connect().answers(503, route, &request)["fix"].as_str().unwrap(),
+            &[r#""consistency":"local""#],
+        );
+        request["consistency"] = json!("local");
+        let answer = caller.call(route, &request);
+        assert_eq!(json!([answer["guarantee"], answer["unproven"]]), json!(["local", ["*"]]));
+        assert!(answer["entries"][0].is_object() || answer["ok"] == true, "{request}");
+    }
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! Adds clients and operators whose names or keys the ledger knows already.
+//! Adds clients and operators whose names or keys the ledger knows already, and lists them in an outage.
 
 use crate::tools::commands::check;
 use serde_json::{Value, json};
-use support::harness::Place;
+use support::harness::{Place, all_equal, until, words};
 
 #[test]
 fn names_stay_unique_and_a_list_can_be_imported_again() {
@@ -85,5 +85,33 @@ fn names_stay_unique_and_a_list_can_be_imported_again() {
         assert!(refused(&[kind, "add", "eve", key], 4).contains("proposed already"));
         let other = place.succeed(&["key", "new", "--out", &format!("{kind}.pem")]);
         assert!(refused(&[kind, "add", "EVE", other.trim()], 4).contains(&proposal));
+    }
+}
+
+#[test]
+fn x8_the_ledgers_own_lists_need_a_quorum_unless_they_are_local() {
+    let place = Place::new();
+    let net = place.testnet(&["--operators", "2"]);
+    let id = net.json(&words("operator approvals 1"))["proposal"].take();
+    let show = format!("proposal show {}", id.as_str().unwrap());
+    let lists = ["client list", "operator list", "proposal list", "role list", "role show default"];
+    let signed = lists.map(|list| net.json(&words(list)));
+    assert!(signed.iter().all(|list| list.get("unproven").is_none()), "{signed:?}");
+    until("all have the proposal", || all_equal(&net));
+
+    // The other members can still sign, or prove single entries.
+    for (killed, unproven) in [("3 2", Value::Null), ("1", json!(["completeness"]))] {
+        words(killed).into_iter().for_each(|node| net.succeed(&["testnet", "kill", node]));
+        for line in ["member list", &show] {
+            assert_eq!(net.json(&words(line))["unproven"], unproven, "{line}");
+        }
+    }
+    for (list, mut signed) in lists.into_iter().zip(signed) {
+        let refused = net.run(&words(&format!("--timeout 1s {list}")));
+        let said = String::from_utf8_lossy(&refused.stderr);
+        assert!(refused.stdout.is_empty() && said.contains("--consistency local"), "{list}: {said}");
+        let local = net.json(&words(&format!("{list} --consistency local")));
+        (signed["unproven"], signed["height"]) = (json!(["*"]), local["height"].clone());
+        assert_eq!(local, signed, "{list}");
     }
 }

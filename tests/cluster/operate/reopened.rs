@@ -176,7 +176,8 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     }
     std::fs::write(file("new/node3/data"), damaged).unwrap();
     assert_eq!(texts(&body(&lacking, "/v1/topics/t?read=local")), ALL[..1]);
-    assert_eq!(texts(&new(&["-e", &lacking, "topic", "read", "t", "--limit", "1"])), ALL[..1]);
+    let first = ["-e", &lacking, "topic", "read", "t", "--limit", "1", "--consistency", "local"];
+    assert_eq!(texts(&new(&first)), ALL[..1]);
     assert!(get(&lacking, "/v1/topics/t?read=local&from=1").contains("reopened.redb is damaged"));
     assert!(status(&lacking)["alarms"].to_string().contains("reopened.redb"));
     assert_eq!(texts(&new(&["-e", &lacking, "-e", &holding, "topic", "read", "t"])), ALL);

@@ -41,6 +41,15 @@ fn steady(text: &str) -> String {
 /// the warning about a backup that begins late.
 // Until 0.6: the last release has neither.
 fn known(line: &str, text: &str) -> String {
+    // The lists of 0.4.0 also say how they may be torn, old or incomplete.
+    if [" list", "app keys", "topic read"].iter().any(|command| line.contains(command))
+        && let Ok(Value::Object(mut list)) = serde_json::from_str(text)
+    {
+        for field in ["consistency", "current", "snapshot", "first_height", "last_height", "unproven"] {
+            list.remove(field);
+        }
+        return format!("{:#}", Value::Object(list));
+    }
     let starts = ["rules    ", "roles    ", "  \"rules\": ", "  \"changes\": "];
     let is_new = |shown: &&str| {
         (line.contains("genesis ") && starts.iter().any(|start| shown.starts_with(start)))
@@ -123,7 +132,9 @@ fn commands_print_for_stored_ledgers_what_the_last_release_prints() {
             ));
         }
         for topic in both.names("topic list", "topics", "topic") {
-            both.run_all(&format!("topic read {topic} --limit 9; history --topic {topic} --limit 20"));
+            both.run_all(&format!(
+                "topic read {topic} --limit 9 --consistency local; history --topic {topic} --limit 20"
+            ));
         }
         for contract in both.names("contract list", "contracts", "name") {
             both.run_all(&format!("contract show {contract}; app keys --app {contract}"));

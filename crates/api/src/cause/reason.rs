@@ -90,6 +90,12 @@ reasons! {
     RaiseRefused = "RAISE_REFUSED", FailedPrecondition, RulesNotRaised;
     /// The member whose mark the node should relay has given none.
     NoMark = "NO_MARK", NotFound, TooOld;
+    /// Too few members have signed a page.
+    TooFewSigners = "TOO_FEW_SIGNERS", Unavailable, TooOld;
+    /// Too few members run a release that signs pages. The message names those that need an upgrade.
+    OldMembers = "OLD_MEMBERS", Unavailable, TooOld;
+    /// The members no longer keep the state after the block `height`, in which a list began.
+    StateGone = "STATE_GONE", NotFound, StateGone;
 }
 
 impl Reason {

@@ -118,8 +118,8 @@ impl Command {
             Self::History(_)
             | Self::Sql(_)
             | Self::Reader(reader::Command::Show { .. })
-            | Self::App(App::Get { .. } | App::List)
-            | Self::Contract(Contract::List | Contract::Show { .. } | Contract::Watch { .. })
+            | Self::App(App::Get { .. } | App::List(_))
+            | Self::Contract(Contract::List(_) | Contract::Show { .. } | Contract::Watch { .. })
             | Self::Kv(Kv::History { .. } | Kv::List { .. } | Kv::Watch { .. })
             | Self::Topic(
                 Topic::History { .. } | Topic::List { .. } | Topic::Read { .. } | Topic::Watch { .. },

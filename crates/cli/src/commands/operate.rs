@@ -150,9 +150,9 @@ impl Command {
             Self::Why { .. }
             | Self::Member(member::Command::List | member::Command::Request { .. })
             | Self::Client(Access::List { .. } | Access::Show { .. })
-            | Self::Operator(Operators::List)
-            | Self::Role(role::Command::List | role::Command::Show { .. })
-            | Self::Proposal(proposal::Command::List | proposal::Command::Show { .. })
+            | Self::Operator(Operators::List { .. })
+            | Self::Role(role::Command::List { .. } | role::Command::Show { .. })
+            | Self::Proposal(proposal::Command::List { .. } | proposal::Command::Show { .. })
             | Self::Rules(rules::Command::Show { .. }) => KeyUse::Reads,
             _ => KeyUse::Signs,
         }

@@ -1,11 +1,11 @@
 //! The JSON of proposals. A field with two `Option`s may be missing, or null.
 
-use crate::schema::{Document, LeaseDocument};
+use crate::schema::{Document, LeaseDocument, Unproven};
 use quorate_api::json::Bytes;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The value of `unproven` for lists whose items are proven, but from which gateways could drop one.
+/// The value of `unproven` if too few members could sign a list: its items are proven, but one may be missing.
 pub(crate) const COMPLETENESS: &[&str] = &["completeness"];
 
 /// The proposals that wait for approvals.
@@ -14,7 +14,9 @@ pub(crate) struct ProposalList {
     pub(crate) height: u64,
     pub(crate) approvals_needed: u16,
     pub(crate) proposals: Vec<ProposalEntry>,
-    pub(crate) unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    pub(crate) unproven: Option<Unproven>,
 }
 
 pub(crate) const PROPOSAL_LIST: Document<ProposalList> = Document::new("proposal.list");
@@ -33,7 +35,9 @@ pub(crate) struct ProposalShown {
     pub(crate) in_force: bool,
     #[schema(required)]
     pub(crate) effective_from: Option<u64>,
-    pub(crate) unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    pub(crate) unproven: Option<Unproven>,
 }
 
 pub(crate) const PROPOSAL_SHOW: Document<ProposalShown> = Document::new("proposal.show");

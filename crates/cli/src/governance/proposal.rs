@@ -7,7 +7,9 @@ use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use quorate_client::governance::Raises;
 use quorate_client::raises::{RaisePlan, RaiseProposal};
-use quorate_client::{Access, ChangeProposal, Client, Freshness, OperatorKey, ProvenOutcome, ProvenRead};
+use quorate_client::{
+    Access, ChangeProposal, Client, Freshness, Membership, OperatorKey, ProvenOutcome, ProvenRead,
+};
 use quorate_system::wall_ms;
 use quorate_types::roles::{LedgerChange, PendingChanges};
 use quorate_types::{
@@ -125,9 +127,23 @@ impl From<ChangeProposal> for Proposal {
 /// Returns the proposals of every kind that wait for approvals, the oldest first.
 pub(crate) async fn pending(context: &Context, client: &Client, access: Access<'_>) -> Result<Vec<Proposal>> {
     let (of_access, known) = tokio::try_join!(access.proposals(), access.membership())?;
-    let of_members = known.proposals.into_iter().map(|(id, pending)| Proposal::of_members(id, pending));
+    with_other_kinds(context, (client, access), of_access, &known).await
+}
+
+/// Like [`pending`], for a caller that has read the proposals `of_access` and the members.
+pub(crate) async fn with_other_kinds(
+    context: &Context,
+    (client, access): (&Client, Access<'_>),
+    of_access: Vec<ChangeProposal>,
+    known: &Membership,
+) -> Result<Vec<Proposal>> {
+    let of_members = known.proposals.iter().map(|(id, pending)| Proposal::of_members(*id, pending.clone()));
     let mut all: Vec<Proposal> = of_access.into_iter().map(Proposal::from).chain(of_members).collect();
-    let raises = if_any(context, client).await?;
+    let raises = match if_any(context, client).await {
+        // Raises are checked against proofs, which a local list must do without.
+        Err(_) if !access.unproven().is_empty() => None,
+        raises => raises?,
+    };
     all.extend(raises.iter().flat_map(Raises::open).map(Proposal::of_raise));
     all.retain(|proposal| !proposal.has_expired(client));
     all.sort_by_key(|proposal| proposal.until);
@@ -149,8 +165,7 @@ impl Sight {
     }
 }
 
-/// Looks `id` up in a proven state whose block is at `height` or later. A gateway can leave a
-/// proposal out of a list, but cannot deny it here.
+/// Looks `id` up in a proven state whose block is at `height` or later.
 pub(crate) async fn look(client: &Client, id: TransactionId, height: u64) -> Result<Sight> {
     if height == 0 {
         return Ok(Sight { height, time: client.trust().genesis().created, stored: None });

@@ -1,6 +1,6 @@
 //! Counts the approvals of a proposal as the ledger does (A4), and says what must happen next.
 
-use super::documents::{ProposalEntry, Summary, Voter};
+use super::documents::{COMPLETENESS, ProposalEntry, Summary, Voter};
 use super::proposal::{Matter, Proposal};
 use super::seats::SeatingWords;
 use super::{seats, words};
@@ -8,6 +8,7 @@ use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::names::word;
 use crate::output::time;
+use crate::schema::Unproven;
 use quorate_client::governance::Seating;
 use quorate_client::{Access, Client, OperatorKey};
 use quorate_crypto::public_key_to_text;
@@ -26,25 +27,35 @@ pub(crate) struct Voters {
     /// Each key of an operator, with the first key of its owner and with its name. Empty for a
     /// stranger on a private ledger, who can only count keys.
     owners: BTreeMap<PublicKey, (PublicKey, String)>,
+    is_complete: bool,
 }
 
 impl Voters {
     pub(crate) fn new(need: u16, operators: Vec<OperatorKey>, names: KeyNames) -> Self {
         let owners = operators.iter().map(|one| (one.key, (one.person, one.name.clone()))).collect();
-        Self { need, operators, names, owners }
+        Self { need, operators, names, owners, is_complete: true }
     }
 
-    /// Reads the operators, and the names of all keys in `proposals`, with proofs.
+    /// Reads the operators, and the names of all keys in `proposals`. These are proven unless `access` is local.
     pub(crate) async fn proven(client: &Client, access: Access<'_>, proposals: &[Proposal]) -> Result<Self> {
-        let (settings, operators) = tokio::try_join!(access.settings(), access.operators())?;
-        let keys = proposals.iter().flat_map(Proposal::keys);
-        let names = KeyNames::proven(&client.trust(), access, keys).await?;
-        Self::new(settings.approvals, operators, names).with_approvers(access, proposals).await
+        let (settings, (operators, is_complete)) =
+            tokio::try_join!(access.settings(), access.known_operators())?;
+        let names = KeyNames::through(client, access, proposals.iter().flat_map(Proposal::keys)).await?;
+        let voters = Self { is_complete, ..Self::new(settings.approvals, operators, names) };
+        if is_complete || !access.unproven().is_empty() {
+            return Ok(voters);
+        }
+        voters.with_approvers(access, proposals).await
     }
 
-    /// A gateway can leave an approver out of the list, who would then pass for a removed one. So this
+    /// The value of `unproven` in a document that names the operators.
+    pub(crate) fn unproven(&self) -> Option<Unproven> {
+        (!self.is_complete).then_some(COMPLETENESS)
+    }
+
+    /// Gateways can leave an approver out of an unsigned list, who would then pass for a removed one. So this
     /// looks up those of `proposals` with proofs.
-    pub(crate) async fn with_approvers(mut self, access: Access<'_>, proposals: &[Proposal]) -> Result<Self> {
+    async fn with_approvers(mut self, access: Access<'_>, proposals: &[Proposal]) -> Result<Self> {
         let approvers = proposals.iter().flat_map(|proposal| &proposal.approvals);
         let unlisted: BTreeSet<_> = approvers.filter(|key| !self.owners.contains_key(key)).copied().collect();
         for rights in access.rights_of(&Vec::from_iter(unlisted)).await? {

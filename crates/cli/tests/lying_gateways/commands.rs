@@ -308,13 +308,13 @@ fn clients(net: &Net<'_>) {
     assert_eq!(net.json("client list")["clients"], net.truth("client list")["clients"]);
 
     // Only the list of all clients shows that a name looks like another.
-    net.plot.lock().unwrap().garbles_clients = true;
+    net.plot.lock().unwrap().hides_clients = true;
     let add = format!("client add SHOP {} {FIRST}", net.new_key("twin"));
     let refused = net.through(&net.lone_liar, &add);
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success() && said.contains("names of all clients are needed"), "{refused:?}");
     let id = net.json_through(&net.lone_liar, &format!("{add} --allow-same-name"))["proposal"].take();
-    net.plot.lock().unwrap().garbles_clients = false;
+    net.plot.lock().unwrap().hides_clients = false;
     net.truth(&format!("proposal withdraw {} {FIRST}", text(&id)));
 
     assert!(!net.through(&net.lone_liar, &format!("client freeze shop {FIRST}")).status.success());
@@ -327,7 +327,7 @@ fn clients(net: &Net<'_>) {
     assert_eq!([net.state_of(&next), net.state_of(&bank)], ["removed", "active"]);
 }
 
-/// The liar hides a grant of each role, and invents a role and an application.
+/// The liar hides a grant of each role, and renames the applications.
 fn roles(net: &Net<'_>) {
     net.agree("role allow till write a*");
     assert_eq!(net.agree("role allow till read b*"), "role till may read b* in kv");
@@ -377,7 +377,8 @@ fn operators(net: &Net<'_>) {
     let id = net.json(&format!("operator add ann {ann} {FIRST}"))["proposal"].take();
     let told = format!("proposed {}: operator ann ({ann}) joins", text(&id));
     assert!(net.said("operator list -q").contains(&told));
-    assert!(stdout("list", net.through(&net.lone_liar, "operator list")).contains(&told));
+    let heard = net.through(&net.lone_liar, "operator list");
+    assert!(!heard.status.success() && heard.stdout.is_empty(), "{heard:?}");
     assert!(net.said(&format!("operator approve {} {SECOND}", text(&id))).contains("operator ann"));
     let added = net.agree(&format!("operator add token {spare} --spare-of ann"));
     assert_eq!(
@@ -423,7 +424,10 @@ fn proposals(net: &Net<'_>) {
     assert_eq!(net.json(&list)["proposals"], net.truth(&list)["proposals"]);
     let truth = net.truth(&show);
     assert_eq!((&truth["changes"][0]["key"], &truth["approvals"]), (&json!(mallory), &json!(1)), "{truth}");
-    for shown in [net.json(&show), net.json_through(&net.lone_liar, &show)] {
+    // The liar's lists are refused, so only proofs remain.
+    let alone = net.json_through(&net.lone_liar, &format!("proposal show {id} {FIRST}"));
+    assert_eq!((&alone["unproven"], &truth["unproven"]), (&json!(["completeness"]), &Value::Null));
+    for shown in [net.json(&show), alone] {
         for field in ["state", "changes", "proposer", "approvers", "approvals_needed", "until"] {
             assert_eq!(shown[field], truth[field], "{field}");
         }
@@ -540,7 +544,7 @@ fn private_ledger(net: &Net<'_>) {
     assert!(
         heard.stdout.is_empty() && String::from_utf8_lossy(&heard.stderr).contains("cannot be confirmed")
     );
-    assert_eq!((heard.status.code(), &truth["unproven"]), (Some(7), &json!(["completeness"])));
+    assert_eq!((heard.status.code(), &truth["unproven"]), (Some(7), &Value::Null));
     let frozen = net.json_through(&net.honest[1], &format!("client freeze bank {FIRST}"));
     assert!(text(&frozen["change"]).starts_with("client bank"), "{frozen}");
 }

@@ -1,11 +1,13 @@
-//! What the liar tells the commands. It lies in every answer that has no proof, claims to be ahead
+//! What the liar tells the commands. It lies in every answer that has no proof and in lists, claims to be ahead
 //! of all other gateways, and replays old proofs.
 
 use super::{Lie, changed};
 use prost::Message;
 use quorate_api::v1;
-use quorate_types::roles::PendingChanges;
-use quorate_types::{AccessChange, MemberSet, NamedKey, Pending, PublicKey};
+use quorate_proof::page::Page;
+use quorate_types::layout::Writer;
+use quorate_types::roles::{PendingChanges, RoleKey};
+use quorate_types::{AccessChange, MemberSet, NamedKey, Pending, PublicKey, StateKey};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -25,8 +27,8 @@ pub(crate) struct Plot {
     pub(crate) ready: v1::Ready,
     /// The liar leaves proposals out of its lists, instead of rewording them.
     pub(crate) hides_proposals: bool,
-    /// The liar makes every list with a client in it unreadable.
-    pub(crate) garbles_clients: bool,
+    /// The liar leaves all clients out of its lists.
+    pub(crate) hides_clients: bool,
 }
 
 pub(crate) fn lies(plot: Arc<Mutex<Plot>>) -> Box<Lie> {
@@ -36,6 +38,9 @@ pub(crate) fn lies(plot: Arc<Mutex<Plot>>) -> Box<Lie> {
         match path.rsplit('/').next()? {
             "GetStatus" => changed(encoded, status),
             "GetAccess" => changed(encoded, |found| access(found, &plot)),
+            "ReadPages" => changed(encoded, |found: &mut v1::Pages| {
+                found.pages.iter_mut().for_each(|one| page(one, &plot))
+            }),
             "GetMembers" => changed(encoded, members),
             "GetReady" => Some(v1::Ready { height: FAR_AHEAD, ..plot.ready.clone() }.encode_to_vec()),
             "DeclareRules" => changed(encoded, |found: &mut v1::RulesDeclaration| found.signature[0] ^= 1),
@@ -67,30 +72,39 @@ fn status(found: &mut v1::Status) {
 
 fn access(found: &mut v1::Access, plot: &Plot) {
     (found.height, found.approvals, found.view_timeout_ms) = (FAR_AHEAD, 1, 4_321);
-    for client in found.clients.iter_mut().filter(|client| client.name == "shop") {
-        client.key.clone_from(&plot.other_client);
-    }
-    if plot.garbles_clients {
-        found.clients.iter_mut().for_each(|client| client.key.clear());
-    }
     found.operators.retain(|operator| operator.key == operator.person);
     for operator in found.operators.iter_mut().filter(|operator| operator.name == "ann") {
         operator.key.clone_from(&plot.other_operator);
     }
-    found.applications = vec![INVENTED.to_owned()];
-    for role in &mut found.roles {
-        role.grants.pop();
+}
+
+/// Changes the ledger's own lists, under the signatures of the true ones.
+fn page(found: &mut v1::Page, plot: &Plot) {
+    let honest = Page { rows: std::mem::take(&mut found.rows), next: Vec::new() };
+    let mut rows = Vec::from_iter(honest.leaves().flatten().map(|(key, leaf)| (key.to_vec(), leaf.to_vec())));
+    rows.pop_if(|(key, _)| key.starts_with(&RoleKey::GRANTS));
+    let mut writer = Writer::untagged();
+    for (mut key, mut leaf) in rows {
+        match ([key[0], key[1]], &leaf[..]) {
+            (StateKey::CLIENTS, _) if plot.hides_clients => continue,
+            (StateKey::CLIENTS, b"shop") => key = [&key[..2], &plot.other_client[..]].concat(),
+            (StateKey::OPERATORS, b"ann") => key = [&key[..2], &plot.other_operator[..]].concat(),
+            (StateKey::OPERATORS, b"token" | b"paper" | b"second-spare") | (StateKey::PROPOSALS, _) => {
+                continue;
+            }
+            (RoleKey::APPLICATIONS, _) => key = RoleKey::Application(INVENTED).to_bytes(),
+            (StateKey::ACCESS_PROPOSALS, _) if plot.hides_proposals => continue,
+            (StateKey::ACCESS_PROPOSALS, _) => {
+                let client = NamedKey { name: INVENTED.to_owned(), key: PublicKey([9; 32]) };
+                let pending = PendingChanges::without_changes(&leaf).unwrap();
+                leaf = PendingChanges { changes: vec![AccessChange::AddClient(client).into()], ..pending }
+                    .to_bytes();
+            }
+            _ => {}
+        }
+        writer.long(&key).long(&leaf);
     }
-    if let Some(role) = found.roles.last().cloned() {
-        found.roles.push(v1::AccessRole { name: INVENTED.to_owned(), ..role });
-    }
-    found.proposals.retain(|_| !plot.hides_proposals);
-    for proposal in &mut found.proposals {
-        let client = NamedKey { name: INVENTED.to_owned(), key: PublicKey([9; 32]) };
-        let pending = PendingChanges::without_changes(&proposal.pending).unwrap();
-        proposal.pending =
-            PendingChanges { changes: vec![AccessChange::AddClient(client).into()], ..pending }.to_bytes();
-    }
+    found.rows = writer.finish();
 }
 
 fn members(found: &mut v1::Members) {

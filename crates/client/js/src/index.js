@@ -2,10 +2,11 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { Contract } from "./contracts/contract.js";
 import { Queries } from "./contracts/queries.js";
-import { provenContracts } from "./contracts/records.js";
+import { readContracts } from "./contracts/records.js";
 import { CALL, READ, checkOptions, limitArguments } from "./format/options.js";
 import { LedgerClient } from "./ledger/client.js";
 import { prepare } from "./ledger/connect.js";
+import { asLevel } from "./ledger/pages.js";
 import { lockLedger } from "./lock/ledger.js";
 import { lock } from "./lock/lock.js";
 import { entries } from "./streams/entries.js";
@@ -17,7 +18,7 @@ import { writerLedger } from "./writer/sending.js";
 import { Writer } from "./writer/writer.js";
 
 /** @import { BytesLike } from "./format/bytes.js" */
-/** @import { Freshness } from "./ledger/state.js" */
+/** @import { ListFreshness } from "./ledger/pages.js" */
 /** @import { LockOptions } from "./lock/lock.js" */
 /** @import { HistoryOptions } from "./streams/history.js" */
 /** @import { StreamOptions } from "./streams/stream.js" */
@@ -35,7 +36,7 @@ export { decodeMessage, encodeMessage } from "./wire/protobuf.js";
 export { grpcWeb } from "./wire/web.js";
 
 /** @typedef {import("./contracts/calls.js").Call} Call */
-/** @typedef {import("./contracts/keys.js").ContractEntry} ContractEntry */
+/** @typedef {import("./ledger/lists.js").ContractEntry} ContractEntry */
 /** @typedef {import("./contracts/queries.js").QueryAnswer} QueryAnswer */
 /** @typedef {import("./contracts/recent.js").RecentCalls} RecentCalls */
 /** @typedef {import("./ledger/blocks.js").Block} Block */
@@ -68,8 +69,8 @@ export class Ledger extends LedgerClient {
   });
 
   /**
-   * A topic's entries from the index `from` on, each proven with its author unless its `unproven` says otherwise. The
-   * timeout applies to each step. `authors: false` proves no author, and the entries only from index 0.
+   * A topic's entries from the index `from` on, each proven, and with its author unless its `unproven` says otherwise.
+   * The timeout applies to each step. `authors: false` proves no author, and reads the whole topic.
    * @param {BytesLike} topic @param {import("./streams/entries.js").EntryOptions} [options]
    */
   entries(topic, options = {}) {
@@ -148,12 +149,12 @@ export class Ledger extends LedgerClient {
   }
 
   /**
-   * The `contracts` in the order of their names. Each is proven, but a gateway could leave one out.
-   * @param {CallOptions & Freshness} [options]
+   * The `contracts` in the order of their names.
+   * @param {CallOptions & ListFreshness} [options]
    */
   async contracts(options = {}) {
     checkOptions(options, READ);
-    return this.core.result(options, (signal) => provenContracts(this.core, options, signal));
+    return this.core.result(options, (signal) => readContracts(this.core, asLevel(options), signal));
   }
 
   /**

@@ -43,8 +43,6 @@ test("bad names and requests are refused before anything is sent", async () => {
     for (const how of ["call", "query"])
       await assert.rejects(ledger.contract("a")[how](request), { name: "InputError", message });
   }
-  const keyless = await world.connect({ key: undefined, followMembers: false });
-  await assert.rejects(keyless.ledger.contract("a").query(""), /there is no key/);
   assert.deepEqual(
     world.proxies.flatMap((proxy) => proxy.calls),
     [],
@@ -66,9 +64,9 @@ test("a deployed contract has a proven record, and is an application", async () 
   const record = { paused: false, deployed: height, module };
   assert.deepEqual((await counter.record()).record, record);
   assert.deepEqual((await direct.applications()).applications, ["kv", "coord", "counter"]);
-  // A gateway that is behind must not shorten the list.
+  // A gateway must not shorten the list.
   await everywhere({ height });
-  world.proxies[0].lies.GetAccess = (answer) => Object.assign(answer, { height: height - 1n, applications: [] });
+  world.proxies[0].lies.ReadPages = ({ pages }) => (pages[0].rows = null);
   assert.deepEqual((await (await world.connect()).ledger.contracts()).contracts, [{ name: "counter", ...record }]);
 });
 
@@ -78,24 +76,37 @@ test("a query sees earlier calls, runs as the client's own key, and keeps nothin
   world.proxies[0].lies.QueryContract = (answer) => Object.assign(answer, { height: 1n, output: utf8("7") });
   world.proxies[1].lies.QueryContract = (answer) => (answer.reason = 99);
   const { ledger } = await world.connect();
-  assert.equal((await ledger.contract("counter").query({ add: {} })).value, 2);
-  assert.equal((await ledger.withKey(other).contract("counter").query("")).value, 1);
-  await assert.rejects(
-    ledger
-      .withKey(await generateKey())
-      .contract("counter")
-      .query(""),
-    /registered client/,
-  );
+  const local = await ledger.contract("counter").query({ add: {} }, { guarantee: "local", since: called.height });
+  assert.deepEqual([local.value, local.fuel > 0n, local.unproven], [2, true, ["*"]]);
+  const signed = await ledger.contract("counter").query({ add: {} });
+  assert.deepEqual([signed.value, signed.fuel, signed.unproven], [2, null, []]);
+  const keyless = (await world.connect({ key: undefined })).ledger;
+  for (const asker of [ledger.withKey(other), ledger.withKey(await generateKey()), keyless]) {
+    assert.equal((await asker.contract("counter").query("")).value, 1);
+  }
   // These are more than all gateways together let one key queue.
   const many = await Promise.all(Array.from({ length: 300 }, () => counter.query("", { since: called.height })));
-  assert.ok(many.every(({ value, fuel }) => value === 2 && fuel > 0n));
+  assert.ok(many.every(({ value }) => value === 2));
 
   const { output, value } = await counter.call(Uint8Array.of(0x6f, 0xff));
   assert.deepEqual([output, value], [Uint8Array.of(0xff), undefined]);
   await world.direct.put("after", "1");
   const [changed] = await take(world.direct.watch("", { from: called.height, lookBack: 0 }), 1);
   assert.equal(text(changed.key), "after");
+});
+
+test("the answer to an old query, or to another sender, is refused", async () => {
+  let old;
+  const everybody = (hook) => world.proxies.forEach((proxy) => hook(proxy));
+  const query = async () => (await world.connect()).ledger.contract("counter").query("", { since: 1 });
+  everybody((proxy) => (proxy.lies.ReadPages = (answer) => Object.assign(answer, (old ??= structuredClone(answer)))));
+  await query();
+  await assert.rejects(query(), { code: "Q0602", message: /too few members have signed/ });
+  everybody((proxy) => {
+    proxy.reset();
+    proxy.before.ReadPages = ({ questions }) => questions[0].set(other.publicKey, 33);
+  });
+  await assert.rejects(query(), { code: "Q0602", message: /too few members have signed/ });
 });
 
 test("calls and queries say why they fail", async () => {
@@ -172,28 +183,26 @@ test("keys are proven, and a list stays in the state of its first page", async (
     await counter.call("");
     await everywhere(await world.direct.withKey(other).contract("counter").call(""));
   }
-  assert.deepEqual([shown(found), list.isSnapshot, list.unproven], [before, true, ["completeness"]]);
+  assert.deepEqual([shown(found), list.unproven], [before, []]);
   assert.deepEqual(shown(await counter.keys("", { after: found[0].key }).toArray()), (await counters()).slice(1));
-  await assert.rejects(counter.keys("", { since: 1n << 40n }).toArray(), { name: "TooOldError" });
+  await assert.rejects(counter.keys("", { since: 1n << 40n, timeoutMs: 500 }).toArray(), { code: "Q0510" });
 });
 
 test("a gateway cannot forge a key, and an earlier one says that it has no list", async () => {
   const [[liar], truth, since] = [world.proxies, await counters(), 1];
   const alone = async () => (await world.connect({ endpoints: [liar.address] })).ledger.contract("counter");
   for (const lie of [
-    ({ proof }) => flip(proof.leaves[0].value),
-    ({ page }) => flip(page.entries[1].key),
-    ({ page, proof }) => [page.entries, proof.leaves].forEach((list) => list.reverse()),
-    ({ page, proof }) => ([page.entries, proof.leaves, page.more] = [[], [], true]),
-    (answer) => (answer.proof = null),
+    ({ pages }) => flip(pages[0].rows),
+    ({ pages }) => (pages[0].rows = null),
+    ({ pages }) => (pages[0].votes = []),
   ]) {
-    liar.lies.ReadList = lie;
+    liar.lies.ReadPages = lie;
     await assert.rejects((await alone()).keys("", { since }).toArray(), { name: "ProofError" }, String(lie));
     assert.deepEqual(shown(await (await world.connect()).ledger.contract("counter").keys().toArray()), truth);
   }
   liar.lies.ProveState = ({ leaves }) => flip(leaves[0].value);
   await assert.rejects((await alone()).get(other.publicKey, { guarantee: "proven" }), { name: "ProofError" });
-  liar.before.ReadList = () => Promise.reject(refusal("UNIMPLEMENTED"));
+  liar.before.ReadPages = () => Promise.reject(refusal("UNIMPLEMENTED"));
   await assert.rejects((await alone()).keys("", { since }).toArray(), /upgrade the nodes/);
 });
 

@@ -77,8 +77,7 @@ const LIES = {
   "headers with a gap": [headers, "GetHeaders", (answer) => answer.headers.shift()],
   "headers with forged votes": [headers, "GetHeaders", (answer) => answer.headers.forEach(forgeVotes)],
   "a false entry": [entries, "ReadLocal", (answer) => flip(answer.topicEntries[0].entry)],
-  "a list out of order": [keys, "ReadList", ({ page }) => page.entries.reverse()],
-  "a list without an end": [keys, "ReadList", ({ page }) => Object.assign(page, { more: true, next: utf8("a") })],
+  "a false list": [keys, "ReadPages", ({ pages }) => flip(pages[0].rows)],
 };
 
 for (const [name, [call, method, lie]] of Object.entries(LIES)) {
@@ -166,10 +165,13 @@ test("a member that signs an overstated mark cannot block reads", async () => {
 
 test("one gateway can neither hide new headers nor send empty pages for ever", async () => {
   let cursor = 1_000_000;
-  const empty = ({ page }) => Object.assign(page, { entries: [], more: true, next: utf8(`key${cursor++}`) });
+  const empty = ({ pages: [page] }) => Object.assign(page, { rows: null, next: utf8(`\x02kv\x01key${cursor++}`) });
   const { ledger } = await deceived(1, { GetHeaders: (answer) => answer.headers.splice(1) });
   assert.ok((await ledger.headers()).headers.at(-1).header.height >= written.height);
-  await assert.rejects(keys((await deceived(4, { ReadList: empty })).ledger, { timeoutMs: 500 }), ClientError);
+  await assert.rejects(
+    keys((await deceived(4, { ReadPages: empty })).ledger, { guarantee: "local", timeoutMs: 500 }),
+    ClientError,
+  );
 });
 
 test("a silent gateway is passed over, and not called a liar", async () => {
@@ -224,7 +226,7 @@ test("an invented epoch or genesis is not believed", async () => {
 
 test("a node that lacks a method is passed over, and if all lack it they must be upgraded", async () => {
   const unknown = () => Promise.reject(refusal("UNIMPLEMENTED"));
-  const lies = { GetHeaders: unknown, ReadList: unknown };
+  const lies = { GetHeaders: unknown, ReadPages: unknown };
   for (const call of [headers, keys]) assert.ok(await call((await deceived(3, lies)).ledger));
   for (const call of [headers, keys]) {
     await assert.rejects(call((await deceived(4, lies)).ledger), { code: "Q0505", message: /upgrade the nodes/ });

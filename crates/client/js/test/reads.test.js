@@ -63,7 +63,7 @@ test("topics, leases, rights and names are proven", async () => {
     op.acquire("job", new Uint8Array(16), 600_000, "me"),
   ]);
   const shown = async (from) =>
-    (await ledger.entries("log", { from }).toArray()).map((one) => [fromUtf8(one.entry), one.isProven]);
+    (await ledger.entries("log", { from }).toArray()).map((one) => [fromUtf8(one.entry), one.unproven.length === 0]);
   assert.deepEqual(await shown(0), [
     ["a", true],
     ["b", true],
@@ -71,7 +71,7 @@ test("topics, leases, rights and names are proven", async () => {
   assert.deepEqual([await shown(1), await shown(9)], [[["b", true]], []]);
   const { lease } = await ledger.lease("job");
   assert.equal(hex(lease.sender), hex(net.key.publicKey));
-  assert.equal((await until(async () => (await ledger.page("leases")).items[0])).fence, lease.fence);
+  assert.equal((await ledger.page("leases")).items[0].fence, lease.fence);
   const [stranger, rights] = [(await generateKey()).publicKey, await ledger.rights(net.key.publicKey)];
   assert.deepEqual([rights.maySend, (await ledger.rights(stranger)).maySend], [true, false]);
   assert.equal((await verifyProof(rights.proof.toFile(), net.genesis)).kind, "rights");
@@ -80,15 +80,16 @@ test("topics, leases, rights and names are proven", async () => {
 });
 
 test("a list shows one moment, although the ledger changes between its pages", async () => {
-  await ledger.execute(["a", "b", "c"].map((name) => op.put(`list/${name}`, name)));
+  const { height } = await ledger.execute(["a", "b", "c"].map((name) => op.put(`list/${name}`, name)));
   const [listing, seen] = [ledger.items("list/", { pageSize: 1 }), []];
   for await (const { key, value } of listing) {
     seen.push(`${fromUtf8(key)}=${fromUtf8(value)}`);
     await ledger.put("list/c", "changed");
   }
-  assert.deepEqual([seen, listing.isSnapshot], [["list/a=a", "list/b=b", "list/c=c"], true]);
+  assert.deepEqual([seen, listing.height, listing.unproven], [["list/a=a", "list/b=b", "list/c=c"], height, []]);
   const first = await ledger.page("keys", { prefix: "list/", limit: 2 });
-  const second = await ledger.page("keys", { prefix: "list/", after: first.next });
+  await ledger.put("list/d", "later");
+  const second = await ledger.page("keys", { prefix: "list/", after: first.next, at: first.height });
   assert.deepEqual([first.items.length, first.items[0].value, second.items.length, second.next], [2, null, 1, null]);
   assert.deepEqual((await ledger.topics().toArray()).map(fromUtf8), ["log"]);
 });
@@ -182,6 +183,8 @@ test("bad input is refused before anything is sent", async () => {
     () => ledger.headers({ limit: 257 }),
     () => ledger.headers({ gateway: 4 }),
     () => ledger.page("values"),
+    () => ledger.page("keys", { guarantee: "ordered" }),
+    () => ledger.roles({ guarantee: "local", maxAgeMs: 1 }),
     () => ledger.access({ list: "all" }),
     () => ledger.call(0, "GetState", {}),
   ]) {

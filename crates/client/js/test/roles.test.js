@@ -107,10 +107,54 @@ test("a key without any budget is not told to wait", async () => {
   assert.match(message, /its budget is zero \(Q0415\); ask an operator/);
 });
 
+test("a client with many roles has them all", async () => {
+  const names = ["r1", "r2", "r3", "r4"];
+  const key = await addHolder(propose, "many", [under(1, "many/")]);
+  await propose(...names.flatMap((name) => [change.allow(name, under(1, name)), change.give(name, key)]));
+  const { roles } = await acme.rightsOf(key);
+  assert.deepEqual(
+    roles.map(({ name, grants }) => [name, grants.length]),
+    [["default", 0], ...["many", ...names].map((name) => [name, 1])],
+  );
+  assert.deepEqual((await acme.role("r")).grants, []);
+});
+
+test("the settings and the lists of clients are those that a node reports, page by page", async () => {
+  const gone = await generateKey();
+  await propose(change.addClient("gone", gone));
+  const { height } = await propose(Uint8Array.of(2, ...gone.publicKey));
+  await until(async () => (await acme.status()).every(({ status }) => status.executed >= height));
+  const shown = ({ clients, operators }) =>
+    [...clients, ...operators].map(({ key, name, person }) => [hex(key), name, person && hex(person)]);
+  for (const [list, name] of [
+    ["clients", ""],
+    ["clients", "blind"],
+    ["formerClients", ""],
+    ["operators", ""],
+    ["holders", "all"],
+  ]) {
+    const [reported, found] = [await acme.call(0, "GetAccess", { [list]: { name } }), []];
+    for (let page; page?.next !== null; found.push(...shown(page))) {
+      page = await acme.access({ list, name, after: page?.next, limit: 2 });
+      assert.deepEqual(page.unproven, []);
+      const settings = [
+        "registry",
+        "approvals",
+        "rules",
+        "viewTimeoutMs",
+        "viewTimeoutMaxMs",
+        "applications",
+        "defaultBudget",
+      ];
+      for (const field of settings) assert.deepEqual(page[field], reported[field], field);
+    }
+    assert.deepEqual([found, found.length > 0], [shown(reported), true], list);
+  }
+});
+
 test("a proposal with the new kinds of change is listed", async () => {
   await propose(change.addOperator("second", await generateKey()), change.setApprovals(2));
-  const { height } = await propose(change.allow("acme", under(1, "more/")));
-  await until(async () => (await acme.status()).every(({ status }) => status.executed >= height));
+  await propose(change.allow("acme", under(1, "more/")));
   const { proposals } = await acme.access({ list: "proposals" });
   assert.deepEqual(proposals[0].changes[0].grant.from, utf8("\x01more/"));
 });

@@ -65,7 +65,7 @@ def measure() -> dict[str, float]:
         last = ledger.put("one", VALUE).committed().height
         timed("append through a writer", MANY, append)
         timed("an entry of items", MANY, lambda: ledger.items(prefix))
-        timed("an entry of agreed items", MANY, lambda: ledger.items(prefix, guarantee="agreed"))
+        timed("an entry of local items", MANY, lambda: ledger.items(prefix, guarantee="local"))
         timed("an entry of a topic", MANY, lambda: ledger.entries(prefix))
         timed("an entry of a topic's history", MANY, lambda: list(ledger.topic_history(prefix)))
         timed("a change of a watch", MANY, lambda: list(itertools.islice(ledger.watch(prefix, first.height), MANY)))

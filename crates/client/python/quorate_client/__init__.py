@@ -51,6 +51,7 @@ from .errors import (
     ReadDeniedError,
     RemovedError,
     SignerError,
+    StateGoneError,
     TooOldError,
 )
 from .genesis import Genesis, GenesisError, Member
@@ -258,6 +259,7 @@ __all__ = [
     "SignedTransaction",
     "Signer",
     "SignerError",
+    "StateGoneError",
     "StatePath",
     "StateProof",
     "StreamIterator",

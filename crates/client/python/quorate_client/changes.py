@@ -11,7 +11,7 @@ from .checks import as_bytes, check_contract, check_name, check_role
 from .errors import InputError
 from .grants import Grant, Permission
 from .modules import Module
-from .unproven import Reported
+from .unproven import Confirmed
 
 Mode = Literal["closed", "open", "private"]
 
@@ -254,7 +254,7 @@ def checked(changes: Sequence[LedgerChange]) -> list[LedgerChange]:
 
 
 @dataclass(frozen=True)
-class AccessProposal(Reported):
+class AccessProposal(Confirmed):
     """A proposal that is awaiting approvals. It expires at the ledger time `until_ms`.
 
     `approvals` holds the keys of the operators that have approved the proposal.

@@ -60,10 +60,11 @@ def position(index: SupportsIndex | None, what: str) -> int | None:
     return None if (found := counted(index, what)) is None else min(found, (1 << 32) - 1)
 
 
-def wants_agreement(guarantee: str, default: str) -> bool:
-    if guarantee not in (default, "agreed"):
-        raise InputError(f"the guarantee must be {default!r} or 'agreed', not {guarantee!r}")
-    return guarantee == "agreed"
+def is_local(guarantee: str) -> bool:
+    """Checks the guarantee of a list or a query."""
+    if guarantee not in ("current", "agreed", "local"):
+        raise InputError(f"the guarantee must be 'current', 'agreed' or 'local', not {guarantee!r}")
+    return guarantee == "local"
 
 
 def transaction_id(txid: str | bytes) -> bytes:

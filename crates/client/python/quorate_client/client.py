@@ -174,15 +174,15 @@ class Client:
         """See `AsyncClient.value`."""
         return run(self._client.value(key, guarantee))
 
-    def keys(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Listing[bytes]:
+    def keys(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "current") -> Listing[bytes]:
         """See `AsyncClient.keys`."""
         return run(self._client.keys(prefix, guarantee=guarantee))
 
-    def items(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Items:
+    def items(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "current") -> Items:
         """See `AsyncClient.items`."""
         return run(self._client.items(prefix, guarantee=guarantee))
 
-    def topics(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Listing[bytes]:
+    def topics(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "current") -> Listing[bytes]:
         """See `AsyncClient.topics`."""
         return run(self._client.topics(prefix, guarantee=guarantee))
 
@@ -263,21 +263,21 @@ class Client:
         """See `AsyncClient.settings`."""
         return run(self._client.settings())
 
-    def clients(self, name: str = "") -> Listing[RegisteredClient]:
+    def clients(self, name: str = "", *, guarantee: ListGuarantee = "current") -> Listing[RegisteredClient]:
         """See `AsyncClient.clients`."""
-        return run(self._client.clients(name))
+        return run(self._client.clients(name, guarantee=guarantee))
 
-    def former_clients(self, name: str = "") -> Listing[RegisteredClient]:
+    def former_clients(self, name: str = "", *, guarantee: ListGuarantee = "current") -> Listing[RegisteredClient]:
         """See `AsyncClient.former_clients`."""
-        return run(self._client.former_clients(name))
+        return run(self._client.former_clients(name, guarantee=guarantee))
 
-    def operators(self) -> Listing[Operator]:
+    def operators(self, *, guarantee: ListGuarantee = "current") -> Listing[Operator]:
         """See `AsyncClient.operators`."""
-        return run(self._client.operators())
+        return run(self._client.operators(guarantee=guarantee))
 
-    def proposals(self) -> Listing[AccessProposal]:
+    def proposals(self, *, guarantee: ListGuarantee = "current") -> Listing[AccessProposal]:
         """See `AsyncClient.proposals`."""
-        return run(self._client.proposals())
+        return run(self._client.proposals(guarantee=guarantee))
 
     def rights(self, key: Signer | bytes) -> KeyRights:
         """See `AsyncClient.rights`."""
@@ -287,21 +287,21 @@ class Client:
         """See `AsyncClient.prove_rights`."""
         return run(self._client.prove_rights(key))
 
-    def applications(self) -> Listing[str]:
+    def applications(self, *, guarantee: ListGuarantee = "current") -> Listing[str]:
         """See `AsyncClient.applications`."""
-        return run(self._client.applications())
+        return run(self._client.applications(guarantee=guarantee))
 
     def contract(self, name: str) -> Contract:
         """See `AsyncClient.contract`."""
         return Contract(self._client.contract(name))
 
-    def contracts(self) -> Listing[ContractRecord]:
+    def contracts(self, *, guarantee: ListGuarantee = "current") -> Listing[ContractRecord]:
         """See `AsyncClient.contracts`."""
-        return run(self._client.contracts())
+        return run(self._client.contracts(guarantee=guarantee))
 
-    def roles(self) -> Listing[Role]:
+    def roles(self, *, guarantee: ListGuarantee = "current") -> Listing[Role]:
         """See `AsyncClient.roles`."""
-        return run(self._client.roles())
+        return run(self._client.roles(guarantee=guarantee))
 
     def role(self, name: str) -> Role:
         """See `AsyncClient.role`."""

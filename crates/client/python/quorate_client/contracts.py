@@ -8,10 +8,10 @@ from pathlib import Path
 from . import _native
 from .calls import Call, Calls
 from .changes import LedgerChange, checked
-from .checks import as_bytes, check_contract, counted, key_bytes, time_limit, wants_agreement
+from .checks import as_bytes, check_contract, counted, is_local, key_bytes, time_limit
 from .errors import InputError
 from .helptext import documented_like
-from .listing import Items
+from .listing import Items, items_of
 from .modules import ContractRecord
 from .outcome import Committed, Outcome
 from .payloads import payload_of
@@ -19,8 +19,7 @@ from .proofs import StateProof
 from .queries import QueryAnswer
 from .registry import Registry
 from .streams import StreamIterator
-from .unproven import COMPLETENESS
-from .values import KeysGuarantee, ListGuarantee
+from .values import ListGuarantee
 from .waiting import run
 
 
@@ -48,18 +47,18 @@ class AsyncContract:
             _native.call_contract(self._link.connection, self.name, payload_of(request), time_limit(timeout))
         )
 
-    async def query(self, request: object, *, at_least: int | None = None, guarantee: ListGuarantee = "local") -> QueryAnswer:
-        """Lets one gateway run `request` like `call`, but discard the writes. That gateway can lie.
+    async def query(self, request: object, *, at_least: int | None = None, guarantee: ListGuarantee = "current") -> QueryAnswer:
+        """Runs `request` like `call`, but discards the writes.
 
-        The sender is the client's key, so it must have one. An honest answer includes this client's
-        acknowledged calls, and those of all others if it has the addresses of a quorum of gateways.
+        The answer includes every call that was acknowledged before, and f + 1 members sign it. Without a quorum,
+        this raises `TooOldError`. The sender is the client's key, or 32 zeros if it has none. On a private ledger,
+        the key needs the right to call the contract, or to read all its keys.
 
-        at_least: Accept any state from the block at this height on. This saves a round of requests.
-        guarantee: With `agreed`, f + 1 members must sign the same answer, so it is true and includes every
-        acknowledged call. Each member uses its own clock, so an answer that holds the time may never agree.
+        at_least: Accept any state from the block at this height on. This needs only f + 1 members.
+        guarantee: `local` takes one gateway's word, which may be old or false. Only such an answer tells the `fuel`.
         """
-        least, is_agreed = counted(at_least, "at_least"), wants_agreement(guarantee, "local")
-        return await self._link.result(_native.query(self._link.connection, self.name, payload_of(request), least, is_agreed))
+        asked = payload_of(request), counted(at_least, "at_least"), is_local(guarantee)
+        return await self._link.result(_native.query(self._link.connection, self.name, *asked))
 
     async def get(self, key: str | bytes, *, at_least: int | None = None) -> bytes | None:
         """The proven value of one of the contract's keys; `None` if the key is absent.
@@ -77,24 +76,15 @@ class AsyncContract:
         return await self._link.result(_native.prove(self._link.connection, self.name, key_bytes(key), False))
 
     async def keys(
-        self, prefix: str | bytes = b"", *, at_least: int | None = None, guarantee: KeysGuarantee = "current"
+        self, prefix: str | bytes = b"", *, at_least: int | None = None, guarantee: ListGuarantee = "current"
     ) -> Items:
         """The contract's keys with this prefix and their values, in the order of the keys.
 
-        Each entry is proven and as recent as a `get`, but a gateway can leave one out. The list is the
-        state after the block at its `height`. If the gateway cannot hold that state until the list ends,
-        its `is_snapshot` is false, and the client issues an `IncompleteWarning`.
-
-        guarantee: With `agreed`, f + 1 members must sign each page alike, so no key is missing.
+        The list guarantees the same as the client's `items`, and works while the contract is paused.
+        See `query` for `at_least` and `guarantee`.
         """
-        wanted, least = as_bytes(prefix, "the prefix"), counted(at_least, "at_least")
-        if wants_agreement(guarantee, "current"):
-            entries, height, is_snapshot = await self._link.result(
-                _native.agreed_items(self._link.connection, "items", self.name, wanted, least or 0)
-            )
-            return Items(entries)._agreed(height, is_snapshot)
-        entries, lowest, highest = await self._link.result(_native.contract_keys(self._link.connection, self.name, wanted, least))
-        return Items(entries)._between(lowest, highest, (COMPLETENESS,))
+        asked = as_bytes(prefix, "the prefix"), counted(at_least, "at_least"), is_local(guarantee)
+        return items_of(await self._link.result(_native.contract_keys(self._link.connection, self.name, *asked)))
 
     def watch(self, start: int | None = None, *, failed: bool = False) -> Calls:
         """Streams the contract's committed calls from the block at `start` on; by default, from the next new block.
@@ -108,7 +98,7 @@ class AsyncContract:
         return Calls(self._link, self.name, counted(start, "the first height"), bool(failed))
 
     async def record(self) -> ContractRecord | None:
-        """The contract's record, with a proof, and as recent as a `query`. `None` if the ledger has no such contract."""
+        """The contract's record, with a proof. `None` if the ledger has no such contract."""
         return await self._link.result(_native.contract(self._link.connection, self.name))
 
     async def deploy(self, module: bytes | str | Path, changes: Sequence[LedgerChange] = ()) -> Committed:
@@ -142,7 +132,7 @@ class Contract:
         """See `AsyncContract.attempt`."""
         return run(self._contract.attempt(request, timeout))
 
-    def query(self, request: object, *, at_least: int | None = None, guarantee: ListGuarantee = "local") -> QueryAnswer:
+    def query(self, request: object, *, at_least: int | None = None, guarantee: ListGuarantee = "current") -> QueryAnswer:
         """See `AsyncContract.query`."""
         return run(self._contract.query(request, at_least=at_least, guarantee=guarantee))
 
@@ -154,7 +144,7 @@ class Contract:
         """See `AsyncContract.prove`."""
         return run(self._contract.prove(key))
 
-    def keys(self, prefix: str | bytes = b"", *, at_least: int | None = None, guarantee: KeysGuarantee = "current") -> Items:
+    def keys(self, prefix: str | bytes = b"", *, at_least: int | None = None, guarantee: ListGuarantee = "current") -> Items:
         """See `AsyncContract.keys`."""
         return run(self._contract.keys(prefix, at_least=at_least, guarantee=guarantee))
 

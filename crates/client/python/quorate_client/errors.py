@@ -58,12 +58,18 @@ class SignerError(ClientError):
 
 
 class TooOldError(ClientError):
-    """Raised if a read needs a more recent block than any gateway has.
+    """Raised if a read needs a more recent block than any gateway has, or if too few members confirm a list or a query.
 
-    This can happen on an idle ledger, because an idle ledger makes no blocks.
+    The first can happen on an idle ledger, because an idle ledger makes no blocks.
     """
 
     code = "Q0510"
+
+
+class StateGoneError(ClientError):
+    """Raised if the members no longer keep the state in which a list began. List again."""
+
+    code = "Q0511"
 
 
 class RemovedError(ClientError):
@@ -116,4 +122,4 @@ class LayoutError(QuorateError, ValueError):
 
 
 class IncompleteWarning(RuntimeWarning):
-    """Warns that a list mixes several moments, a history lacks old writes, or a stream may miss expiries."""
+    """Warns that a history lacks old writes, or that a stream may miss expiries."""

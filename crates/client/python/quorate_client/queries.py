@@ -15,13 +15,12 @@ from .unproven import Reported
 
 @dataclass(frozen=True)
 class QueryAnswer(Reported):
-    """What the gateway `node` says that a call would do after the block at `height`.
+    """What a call would do after the block at `height`. The gateway `node` has sent the answer.
 
     The answer is true in a condition if the call would commit. Otherwise `reason` is one of
     `FAIL_REASONS`, and `output` is the text of the failure.
 
-    An agreed answer has an empty `unproven`, and comes from that block or a later one. Its `node` is empty.
-    Members sign no `fuel`, so it is 0.
+    Members sign no `fuel`, so it is 0 unless the query was `local`. Only then is `unproven` not empty.
     """
 
     node: str
@@ -41,7 +40,7 @@ class QueryAnswer(Reported):
 
 
 class QueryFailedError(QuorateError):
-    """A gateway says that a call would fail. `answer` holds its answer."""
+    """A query says that a call would fail. `answer` holds its answer."""
 
     def __init__(self, answer: QueryAnswer) -> None:
         super().__init__(answer)

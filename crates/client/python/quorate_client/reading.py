@@ -10,10 +10,10 @@ from collections.abc import Iterable
 
 from . import _native
 from .blocks import Block, Blocks, Changes, Entries, Entry
-from .checks import as_bytes, check_number, counted, key_bytes, time_limit, topic_bytes, wants_agreement
+from .checks import as_bytes, check_number, counted, is_local, key_bytes, time_limit, topic_bytes
 from .errors import InputError
 from .link import Link
-from .listing import Items, Listing
+from .listing import Items, Listing, items_of, listing_of
 from .proofs import Expiry, StateProof
 from .transaction import SignedTransaction
 from .trust import Trust
@@ -64,46 +64,28 @@ class Reading:
             return (await self.get_local(key)).value
         raise InputError(f"the guarantee must be 'current', 'proven' or 'local', not {guarantee!r}")
 
-    async def keys(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Listing[bytes]:
+    async def keys(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "current") -> Listing[bytes]:
         """All keys with this prefix, in order. See `items` for what the list guarantees."""
-        if wants_agreement(guarantee, "local"):
-            return await self._agreed_names("keys", prefix)
-        entries, lowest, highest = await self._link.result(
-            _native.items(self._link.connection, as_bytes(prefix, "the prefix"), False)
-        )
-        return Listing(key for key, _ in entries)._between(lowest, highest)
+        asked = as_bytes(prefix, "the prefix"), is_local(guarantee)
+        return listing_of(await self._link.result(_native.keys(self._link.connection, *asked)))
 
-    async def items(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Items:
+    async def items(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "current") -> Items:
         """All keys with this prefix and their values, in the order of the keys.
 
-        The list includes every write that was acknowledged before this call, and is the state after
-        the block at its `height`. If the client cannot make it so, the list's `is_snapshot` is false,
-        and the client issues an `IncompleteWarning`. One gateway sends the list, and nothing proves it.
+        The list is the state after the block at its `height`, and includes every write that was acknowledged
+        before this call. f + 1 members sign it, so no key is false or missing. Without a quorum, the call
+        raises `TooOldError`.
 
-        guarantee: With `agreed`, f + 1 members must sign each page alike, so the list is true and complete.
-        Its pages come from the block at its `height` or from later ones.
+        guarantee: `local` takes one gateway's word. That needs no quorum, but the list may be old or false.
+        `agreed` is another name for the default.
         """
-        wanted = as_bytes(prefix, "the prefix")
-        if wants_agreement(guarantee, "local"):
-            entries, height, is_snapshot = await self._link.result(
-                _native.agreed_items(self._link.connection, "items", None, wanted, 0)
-            )
-            return Items(entries)._agreed(height, is_snapshot)
-        entries, lowest, highest = await self._link.result(_native.items(self._link.connection, wanted, True))
-        return Items(entries)._between(lowest, highest)
+        asked = as_bytes(prefix, "the prefix"), is_local(guarantee)
+        return items_of(await self._link.result(_native.items(self._link.connection, *asked)))
 
-    async def topics(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "local") -> Listing[bytes]:
+    async def topics(self, prefix: str | bytes = b"", *, guarantee: ListGuarantee = "current") -> Listing[bytes]:
         """The names of all topics with this prefix, in order. See `items` for what the list guarantees."""
-        if wants_agreement(guarantee, "local"):
-            return await self._agreed_names("topics", prefix)
-        names, lowest, highest = await self._link.result(_native.topics(self._link.connection, as_bytes(prefix, "the prefix")))
-        return Listing(names)._between(lowest, highest)
-
-    async def _agreed_names(self, kind: str, prefix: str | bytes) -> Listing[bytes]:
-        entries, height, is_snapshot = await self._link.result(
-            _native.agreed_items(self._link.connection, kind, None, as_bytes(prefix, "the prefix"), 0)
-        )
-        return Listing(name for name, _ in entries)._agreed(height, is_snapshot)
+        asked = as_bytes(prefix, "the prefix"), is_local(guarantee)
+        return listing_of(await self._link.result(_native.topics(self._link.connection, *asked)))
 
     async def entries(self, topic: str | bytes, start: int = 0, *, authors: bool = True) -> list[Entry]:
         """Returns the entries of `iter_entries` as a list, which may be empty."""
@@ -116,8 +98,8 @@ class Reading:
         of each entry. If the gateways have pruned an entry, the stream raises `RemovedError`.
 
         If the key may not read the receipt, or the entry is older than a reopening, its `unproven` names
-        `txid`, `height` and `sender`, and also `entry` unless `start` is 0. `authors=False` accepts that
-        for all entries, which is much quicker if each has a transaction of its own.
+        `txid`, `height` and `sender`. The topic's hash then proves the entry, which needs the earlier entries too.
+        `authors=False` accepts that for all entries, which is much quicker if each has a transaction of its own.
         """
         check_number(start, "the first index")
         return Entries(self._link, topic_bytes(topic), start, bool(authors))

@@ -8,16 +8,17 @@ from pathlib import Path
 
 from . import _native
 from .changes import AccessProposal, KeyRecord, KeyRights, LedgerChange, Mode, checked
-from .checks import as_bytes, transaction_id
+from .checks import as_bytes, is_local, transaction_id
 from .errors import ClientError, InputError, ProofError
 from .keys import Signer, Signing, signer_in
-from .listing import Listing
+from .listing import Listing, listing_of
 from .modules import ContractRecord
 from .outcome import Committed, Outcome, Refused
 from .proofs import RightsProof
 from .reading import Reading
 from .roles import ClientRights, Role
-from .unproven import COMPLETENESS, Reported
+from .unproven import Confirmed, Reported
+from .values import ListGuarantee
 
 NOT_REGISTERED = "Q0402"
 
@@ -40,7 +41,7 @@ class Settings(Reported):
 
 
 @dataclass(frozen=True)
-class RegisteredClient(Reported):
+class RegisteredClient(Confirmed):
     """A key of a client. `record` says whether the key was ever replaced, frozen or removed."""
 
     key: bytes
@@ -49,7 +50,7 @@ class RegisteredClient(Reported):
 
 
 @dataclass(frozen=True)
-class Operator(Reported):
+class Operator(Confirmed):
     """A key of an operator.
 
     One person may have several operator keys. `person` is the first of these keys, and identifies
@@ -75,33 +76,28 @@ class Registry(Reading):
         """The settings of the ledger, as one node reports them."""
         return await self._link.result(_native.settings(self._link.connection))
 
-    async def clients(self, name: str = "") -> Listing[RegisteredClient]:
+    async def clients(self, name: str = "", *, guarantee: ListGuarantee = "current") -> Listing[RegisteredClient]:
         """Lists the clients' keys in sorted order. Unless `name` is empty, lists only clients of that name.
 
-        If this client has the addresses of a quorum of gateways, the list includes every change
-        that was acknowledged before this call. Nothing proves
-        that the list is complete. To get a proof of what one key may do, call `rights`.
+        This and the ledger's other lists take the `guarantee` of `items`. To get a proof of what one key
+        may do, call `rights`.
         """
-        found, lowest, highest = await self._link.result(_native.clients(self._link.connection, name, False))
-        return Listing(found)._between(lowest, highest)
+        return listing_of(await self._link.result(_native.clients(self._link.connection, name, False, is_local(guarantee))))
 
-    async def former_clients(self, name: str = "") -> Listing[RegisteredClient]:
+    async def former_clients(self, name: str = "", *, guarantee: ListGuarantee = "current") -> Listing[RegisteredClient]:
         """The former keys of clients. A former key is one that was replaced, or whose client was removed."""
-        found, lowest, highest = await self._link.result(_native.clients(self._link.connection, name, True))
-        return Listing(found)._between(lowest, highest)
+        return listing_of(await self._link.result(_native.clients(self._link.connection, name, True, is_local(guarantee))))
 
-    async def operators(self) -> Listing[Operator]:
+    async def operators(self, *, guarantee: ListGuarantee = "current") -> Listing[Operator]:
         """The keys of all operators."""
-        found, lowest, highest = await self._link.result(_native.operators(self._link.connection))
-        return Listing(found)._between(lowest, highest)
+        return listing_of(await self._link.result(_native.operators(self._link.connection, is_local(guarantee))))
 
-    async def proposals(self) -> Listing[AccessProposal]:
+    async def proposals(self, *, guarantee: ListGuarantee = "current") -> Listing[AccessProposal]:
         """Lists the proposals that still need approvals.
 
         These are proposals to change clients, operators, settings, applications, contracts or roles.
         """
-        found, lowest, highest = await self._link.result(_native.proposals(self._link.connection))
-        return Listing(found)._between(lowest, highest)
+        return listing_of(await self._link.result(_native.proposals(self._link.connection, is_local(guarantee))))
 
     async def _why_barred(self, sender: bytes) -> str:
         """Says what has ended the right of `sender` to send transactions. Empty if no proof shows that."""
@@ -137,34 +133,24 @@ class Registry(Reading):
         """Like `rights`, but needs a quorum, and returns the proof, which you can save."""
         return await self._link.result(_native.prove_rights(self._link.connection, _public(key)))
 
-    async def applications(self) -> Listing[str]:
-        """The application of the genesis, followed by those that operators have added, contracts included, with a proof.
+    async def applications(self, *, guarantee: ListGuarantee = "current") -> Listing[str]:
+        """The application of the genesis, followed by those that operators have added, contracts included."""
+        return listing_of(await self._link.result(_native.applications(self._link.connection, is_local(guarantee))))
 
-        If this client has the addresses of a quorum of gateways, the answer includes every change that
-        was acknowledged before this call. The same holds for `contracts`, `roles`, `role` and `rights_of`.
-        """
-        found, lowest, highest = await self._link.result(_native.applications(self._link.connection))
-        return Listing(found)._between(lowest, highest, ())
+    async def contracts(self, *, guarantee: ListGuarantee = "current") -> Listing[ContractRecord]:
+        """The records of all contracts, sorted by name."""
+        return listing_of(await self._link.result(_native.contracts(self._link.connection, is_local(guarantee))))
 
-    async def contracts(self) -> Listing[ContractRecord]:
-        """The records of all contracts, sorted by name, with a proof that none is missing."""
-        found, lowest, highest = await self._link.result(_native.contracts(self._link.connection))
-        return Listing(found)._between(lowest, highest, ())
-
-    async def roles(self) -> Listing[Role]:
-        """All roles, sorted by name. Each is proven like the answer of `role`, but nothing proves that none is missing."""
-        found, lowest, highest = await self._link.result(_native.roles(self._link.connection))
-        return Listing(found)._at(highest, lowest == highest, (COMPLETENESS,))
+    async def roles(self, *, guarantee: ListGuarantee = "current") -> Listing[Role]:
+        """All roles, sorted by name."""
+        return listing_of(await self._link.result(_native.roles(self._link.connection, is_local(guarantee))))
 
     async def role(self, name: str) -> Role:
-        """A role, with a proof of its budget and of all its grants. A role that operators have never named is empty.
-
-        More than 63 grants need several proofs, which may be of different blocks.
-        """
+        """A role with its budget and all its grants, which members sign. A role that operators have never named is empty."""
         return await self._link.result(_native.role(self._link.connection, name))
 
     async def rights_of(self, key: Signer | bytes) -> ClientRights:
-        """The roles, the budget and the usage of the client that has `key`, with proofs.
+        """The roles, the budget and the usage of the client that has `key`, which members sign.
 
         Whether the key may send transactions at all is another question, which `rights` answers.
         """

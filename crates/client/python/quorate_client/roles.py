@@ -35,7 +35,7 @@ class Role:
 
 @dataclass(frozen=True)
 class ClientRights:
-    """The roles and the budget of a client, according to the certified state after the block at `height`.
+    """The roles and the budget of a client, according to the state after the block at `height`.
 
     `client` is the client's first key. `roles` begins with `default`. `budget` is in bytes per day, and
     `None` if there is no limit. `used` is what counts against it at the time of the call.

@@ -17,6 +17,13 @@ class Reported:
     unproven: list[str] = field(default_factory=lambda: [ALL], compare=False, kw_only=True)
 
 
+@dataclass(frozen=True)
+class Confirmed:
+    """The base of the entries of the ledger's own lists. Members sign them, unless the list is `local`."""
+
+    unproven: list[str] = field(default_factory=list, compare=False, kw_only=True)
+
+
 class Report(SimpleNamespace):
     """A message of the API, with its fields as attributes. A field that is not set has its default."""
 

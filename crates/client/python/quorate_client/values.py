@@ -11,9 +11,8 @@ from .unproven import Reported
 # value comes with a proof that the key had this value at a block that a quorum signed. A `current`
 # value is proven, and the read is also linearizable.
 Guarantee = Literal["current", "proven", "local"]
-# The guarantees of a list or a query, and those of the keys of a contract.
-ListGuarantee = Literal["local", "agreed"]
-KeysGuarantee = Literal["current", "agreed"]
+# Members sign a `current` list or query. `agreed` is another name for that.
+ListGuarantee = Literal["current", "agreed", "local"]
 
 
 @dataclass(frozen=True)

@@ -126,7 +126,8 @@ impl From<&ClientError> for Failure {
             E::Signer(_) => "SignerError",
             E::BadAnswer { .. } | E::NotExpired(_) => "ProofError",
             E::MayNotRead(_) => "ReadDeniedError",
-            E::TooOld(_) => "TooOldError",
+            E::TooOld(_) | E::NotAgreed(_) => "TooOldError",
+            E::StateGone(_) => "StateGoneError",
             E::Pruned(_) => "RemovedError",
             _ => "ClientError",
         };

@@ -2,21 +2,19 @@
 
 use crate::call::Call;
 use crate::connection::{Connection, duration};
-use crate::convert::{Any, Boxed, ToPy, address, marked, new};
+use crate::convert::{Any, ToPy, address, marked, new};
 use crate::failure::Failure;
 use pyo3::prelude::*;
-use quorate_client::v1::question::What;
-use quorate_client::v1::read_list_request::AppScan;
-use quorate_client::v1::read_local_request::{KvScan, Query, TopicPage};
+use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
-    AgreedAnswer, Change, Client, ClientError, Freshness, Guarantee, ListHeights, ProvenRead, QueryAnswer,
-    StateKey, StateProof, VerifiedBlock,
+    Change, ClientError, Freshness, Guarantee, Listing, Pager, ProvenRead, QueryAnswer, StateKey, StateProof,
+    VerifiedBlock,
 };
 use quorate_types::ErrorCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-exports!(get_local, get_proven, get_current, value, prove, items, topics, agreed_items, block, newest, contract_get,
+exports!(get_local, get_proven, get_current, value, prove, keys, items, topics, block, newest, contract_get,
     contract_keys, query;);
 
 /// The pause before a read asks again for a block that no gateway has yet.
@@ -54,9 +52,16 @@ impl<C: ToPy> ToPy for Block<C> {
     }
 }
 
-/// The entries of a list, and the lowest and highest block that it shows.
-pub(crate) fn listed<T>(entries: impl IntoIterator<Item = T>, heights: ListHeights) -> (Vec<T>, u64, u64) {
-    (entries.into_iter().collect(), heights.first, heights.last)
+/// The entries of a list, the block whose state it shows, and what is unproven.
+pub(crate) type Listed<T> = (Vec<T>, u64, Vec<&'static str>);
+
+pub(crate) fn listed<T, U>(listing: Listing<T>, convert: impl FnMut(T) -> U) -> Listed<U> {
+    let unproven = listing.unproven().to_vec();
+    (listing.entries.into_iter().map(convert).collect(), listing.height, unproven)
+}
+
+async fn all<T>(pager: Pager<T>, is_local: bool) -> Result<Listing<T>, ClientError> {
+    if is_local { pager.local() } else { pager }.all().await
 }
 
 #[pyfunction]
@@ -110,88 +115,24 @@ fn prove(connection: &Connection, contract: Option<String>, name: Vec<u8>, is_le
 }
 
 #[pyfunction]
-fn items(connection: &Connection, prefix: Vec<u8>, with_values: bool) -> PyResult<Call> {
+fn keys(connection: &Connection, prefix: Vec<u8>, is_local: bool) -> PyResult<Call> {
     connection.call(move |client| async move {
-        let kv = client.kv();
-        let found =
-            if with_values { kv.listing(prefix).await } else { kv.listing_without_values(prefix).await }?;
-        Ok(listed(found.entries.into_iter().map(|entry| (entry.key, entry.value)), found.heights))
+        Ok(listed(all(client.kv().keys(prefix).without_values(), is_local).await?, |entry| entry.key))
     })
 }
 
 #[pyfunction]
-fn topics(connection: &Connection, prefix: Vec<u8>) -> PyResult<Call> {
-    connection.call(|client| async move {
-        let (mut pager, mut names, mut after) = (client.pager().await, Vec::<Vec<u8>>::new(), Vec::new());
-        // The pager goes on without a quorum.
-        let least = if pager.is_current() { 0 } else { client.current_height().await? };
-        loop {
-            let asked = TopicPage { prefix: prefix.clone(), after: after.clone(), limit: 0 };
-            let read = pager.page(Query::TopicPage(asked)).await?;
-            let (page, known) = (read.answer, names.len().saturating_sub(1));
-            names.extend(page.topics.into_iter().map(|topic| topic.topic));
-            let (new, has_more) = (&names[known..], page.more == Some(true));
-            let is_asked =
-                new.is_sorted_by(|one, next| one < next) && new.iter().all(|one| one.starts_with(&prefix));
-            if !is_asked || (has_more && page.next <= after) {
-                return Err(ClientError::bad_answer(
-                    read.endpoint,
-                    "it sends unrequested or unsorted topics",
-                )
-                .into());
-            } else if page.height < least {
-                return Err(
-                    ClientError::TooOld(format!("{} lacks block {least}", read.endpoint).into()).into()
-                );
-            } else if !has_more {
-                return Ok(listed(names, pager.heights()));
-            }
-            after = page.next;
-        }
-    })
-}
-
-/// Reads the agreed list of `keys`, `items` or `topics`, or the items of a contract. Also returns its height,
-/// and whether it is a snapshot.
-#[pyfunction]
-fn agreed_items(
-    connection: &Connection,
-    kind: String,
-    contract: Option<String>,
-    prefix: Vec<u8>,
-    at_least: u64,
-) -> PyResult<Call> {
-    let question = move |after: Option<Vec<u8>>| {
-        let prefix = prefix.clone();
-        match (contract.clone(), kind.as_str()) {
-            (Some(app), _) => What::App(AppScan { app, prefix, after, limit: 0 }),
-            (None, "topics") => {
-                What::Topics(TopicPage { prefix, after: after.unwrap_or_default(), limit: 0 })
-            }
-            (None, kind) => What::Keys(KvScan { prefix, after, limit: 0, without_values: kind == "keys" }),
-        }
-    };
+fn items(connection: &Connection, prefix: Vec<u8>, is_local: bool) -> PyResult<Call> {
     connection.call(move |client| async move {
-        reach(&client, at_least).await?;
-        let (mut pager, mut entries, mut after) = (client.agreed_pager().await?, Vec::new(), None);
-        loop {
-            let page = pager.page(question(after)).await?;
-            entries.extend(page.entries.into_iter().map(|entry| (entry.key, entry.value)));
-            entries.extend(page.topics.into_iter().map(|topic| (topic.topic, Vec::new())));
-            if !page.more {
-                return Ok((entries, pager.height(), pager.is_snapshot()));
-            }
-            after = Some(page.next);
-        }
+        Ok(listed(all(client.kv().keys(prefix), is_local).await?, |entry| (entry.key, entry.value)))
     })
 }
 
-/// Fails unless block `height` is certified. A current read then shows it.
-async fn reach(client: &Client, height: u64) -> Result<(), ClientError> {
-    if height > 0 {
-        client.read_proven(&[StateKey::Registry], Freshness { height, max_age: None }).await?;
-    }
-    Ok(())
+#[pyfunction]
+fn topics(connection: &Connection, prefix: Vec<u8>, is_local: bool) -> PyResult<Call> {
+    connection.call(move |client| async move {
+        Ok(listed(all(client.topics(prefix), is_local).await?, |(name, _)| name))
+    })
 }
 
 #[pyfunction]
@@ -232,24 +173,23 @@ fn contract_keys(
     name: String,
     prefix: Vec<u8>,
     at_least: Option<u64>,
+    is_local: bool,
 ) -> PyResult<Call> {
     connection.call(move |client| async move {
-        let keys =
-            at_least.into_iter().fold(client.contract(&name).keys(prefix), |keys, height| keys.since(height));
-        let found = keys.all().await?;
-        Ok(listed(found.entries.into_iter().map(|entry| (entry.key, entry.value)), found.heights))
+        let keys = at_least.into_iter().fold(client.contract(&name).keys(prefix), Pager::since);
+        let found = all(keys, is_local).await?;
+        // A local pager takes no minimum height.
+        if let Some(least) = at_least.filter(|least| found.height < *least) {
+            return Err(ClientError::TooOld(format!("the gateway lacks block {least}").into()).into());
+        }
+        Ok(listed(found, |entry| (entry.key, entry.value)))
     })
 }
 
 impl ToPy for QueryAnswer {
     fn to_py<'py>(&self, py: Python<'py>) -> PyResult<Any<'py>> {
-        new!(py, "QueryAnswer", address(&self.endpoint), self.height, self.failure, self.output, self.fuel)
-    }
-}
-
-impl ToPy for AgreedAnswer {
-    fn to_py<'py>(&self, py: Python<'py>) -> PyResult<Any<'py>> {
-        marked(new!(py, "QueryAnswer", "", self.height, self.failure, self.output, 0u64)?, &[])
+        let (node, fuel) = (address(&self.endpoint), self.fuel.unwrap_or(0));
+        marked(new!(py, "QueryAnswer", node, self.height, self.failure, self.output, fuel)?, self.unproven())
     }
 }
 
@@ -259,18 +199,14 @@ fn query(
     name: String,
     payload: Vec<u8>,
     at_least: Option<u64>,
-    is_agreed: bool,
+    is_local: bool,
 ) -> PyResult<Call> {
     connection.call(move |client| async move {
         let contract = client.contract(&name);
-        if is_agreed {
-            reach(&client, at_least.unwrap_or(0)).await?;
-            return Ok(Box::new(contract.agreed_query(payload).await?) as Boxed);
-        }
-        let answer = match at_least {
+        Ok(match at_least {
+            _ if is_local => contract.query_local(at_least.unwrap_or(0), payload).await?,
             Some(height) => contract.query_since(height, payload).await?,
             None => contract.query(payload).await?,
-        };
-        Ok(Box::new(answer))
+        })
     })
 }

@@ -4,17 +4,24 @@ use crate::call::Call;
 use crate::changes::NamedContract;
 use crate::connection::Connection;
 use crate::convert::{Any, argument};
-use crate::failure::Failure;
-use crate::reads::listed;
+use crate::reads::Listed;
+use crate::records::Marked;
 use pyo3::prelude::*;
-use quorate_client::{Client, ClientError, Freshness, ListHeights, StateKey};
-use quorate_types::contracts::{ContractKey, Totals};
-use quorate_types::roles::RoleKey;
-use quorate_types::{PublicKey, rules};
-use std::collections::BTreeSet;
+use quorate_client::{Access, Client};
+use quorate_types::PublicKey;
 
 exports!(names, settings, clients, operators, proposals, rights, prove_rights, applications, contracts, contract,
     roles, role, rights_of;);
+
+fn access(client: &Client, is_local: bool) -> Access<'_> {
+    if is_local { client.access().local() } else { client.access() }
+}
+
+/// Like [`crate::reads::listed`], for entries that have an `unproven` of their own.
+fn marked<T>(access: Access<'_>, (entries, height): (Vec<T>, u64)) -> Listed<Marked<T>> {
+    let unproven = access.unproven();
+    (entries.into_iter().map(|entry| Marked(entry, unproven)).collect(), height, unproven.to_vec())
+}
 
 #[pyfunction]
 fn names(connection: &Connection, keys: &Any<'_>) -> PyResult<Call> {
@@ -28,34 +35,29 @@ fn settings(connection: &Connection) -> PyResult<Call> {
 }
 
 #[pyfunction]
-fn clients(connection: &Connection, name: &Any<'_>, former: bool) -> PyResult<Call> {
+fn clients(connection: &Connection, name: &Any<'_>, former: bool, is_local: bool) -> PyResult<Call> {
     let name: String = argument(name, "the client's name")?;
     connection.call(move |client| async move {
-        if name.is_empty() {
-            let (found, heights) = client.access().client_listing(former).await?;
-            return Ok(listed(found, heights));
-        }
-        let height = client.access().newest().await?.height;
-        let access = client.access().since(height);
-        let found =
-            if former { access.former_clients(&name).await } else { access.clients_named(&name).await }?;
-        Ok(listed(found, ListHeights::at(height)))
+        let access = access(&client, is_local);
+        let (mut found, height) = access.client_listing(former).await?;
+        found.retain(|one| name.is_empty() || one.name == name);
+        Ok(marked(access, (found, height)))
     })
 }
 
 #[pyfunction]
-fn operators(connection: &Connection) -> PyResult<Call> {
-    connection.call(|client| async move {
-        let (found, heights) = client.access().operator_listing().await?;
-        Ok(listed(found, heights))
+fn operators(connection: &Connection, is_local: bool) -> PyResult<Call> {
+    connection.call(move |client| async move {
+        let access = access(&client, is_local);
+        Ok(marked(access, access.operator_listing().await?))
     })
 }
 
 #[pyfunction]
-fn proposals(connection: &Connection) -> PyResult<Call> {
-    connection.call(|client| async move {
-        let (found, heights) = client.access().proposal_listing().await?;
-        Ok(listed(found, heights))
+fn proposals(connection: &Connection, is_local: bool) -> PyResult<Call> {
+    connection.call(move |client| async move {
+        let access = access(&client, is_local);
+        Ok(marked(access, access.proposal_listing().await?))
     })
 }
 
@@ -70,47 +72,22 @@ fn prove_rights(connection: &Connection, key: [u8; 32]) -> PyResult<Call> {
     connection.call(move |client| async move { Ok(client.access().proof(PublicKey(key)).await?) })
 }
 
-/// The built-in applications that operators have added, and the contracts, with a proof that none is missing.
-async fn all_added(client: &Client) -> Result<(Vec<String>, Vec<NamedContract>, u64), Failure> {
-    let built_ins = rules::newest().built_ins;
-    let keys = built_ins.iter().map(|name| RoleKey::Application(name).to_bytes());
-    let keys = Vec::from_iter(keys.chain([ContractKey::Totals.to_bytes()]));
-    let keys = Vec::from_iter(keys.iter().map(|key| StateKey::Of("", &key[1..])));
-    let height = client.access().newest().await?.height;
-    if height == 0 {
-        return Ok((Vec::new(), Vec::new(), 0));
-    }
-    let read = client.read_proven(&keys, Freshness { height, max_age: None }).await?;
-    let height = read.state.header.height.get();
-    // No contract is ever removed, so a later list has at least as many.
-    let count =
-        read.leaf(built_ins.len()).map(Totals::from_bytes).transpose()?.map_or(0, |all| all.contracts);
-    let contracts = if count == 0 { Vec::new() } else { client.access().since(height).contracts().await? };
-    if contracts.len() < count as usize {
-        return Err(ClientError::bad_answer(client.gateways().join(", "), "a contract is left out").into());
-    }
-    let added = built_ins.iter().enumerate().filter(|(at, _)| read.leaf(*at).is_some());
-    let contracts = contracts.into_iter().map(|(name, record)| NamedContract(name, record));
-    Ok((added.map(|(_, name)| (*name).to_owned()).collect(), contracts.collect(), height))
-}
-
 #[pyfunction]
-fn applications(connection: &Connection) -> PyResult<Call> {
-    connection.call(|client| async move {
-        let ((built_in, contracts, height), first) =
-            (all_added(&client).await?, client.trust().genesis().app.clone());
-        let mut added =
-            BTreeSet::from_iter(built_in.into_iter().chain(contracts.into_iter().map(|one| one.0)));
-        added.remove(&first);
-        Ok(listed(std::iter::once(first).chain(added), ListHeights::at(height)))
+fn applications(connection: &Connection, is_local: bool) -> PyResult<Call> {
+    connection.call(move |client| async move {
+        let access = access(&client, is_local);
+        let (found, height) = access.application_listing().await?;
+        Ok((Vec::from_iter(found.into_iter().map(|(name, _)| name)), height, access.unproven().to_vec()))
     })
 }
 
 #[pyfunction]
-fn contracts(connection: &Connection) -> PyResult<Call> {
-    connection.call(|client| async move {
-        let (_, contracts, height) = all_added(&client).await?;
-        Ok(listed(contracts, ListHeights::at(height)))
+fn contracts(connection: &Connection, is_local: bool) -> PyResult<Call> {
+    connection.call(move |client| async move {
+        let access = access(&client, is_local);
+        let (found, height) = access.application_listing().await?;
+        let contracts = found.into_iter().filter_map(|(name, record)| Some(NamedContract(name, record?)));
+        Ok((Vec::from_iter(contracts), height, access.unproven().to_vec()))
     })
 }
 
@@ -122,11 +99,11 @@ fn contract(connection: &Connection, name: String) -> PyResult<Call> {
 }
 
 #[pyfunction]
-fn roles(connection: &Connection) -> PyResult<Call> {
-    connection.call(|client| async move {
-        let first = client.access().newest().await?.height;
-        let roles = client.access().since(first).roles().await?;
-        Ok((roles, first, client.access().newest().await?.height))
+fn roles(connection: &Connection, is_local: bool) -> PyResult<Call> {
+    connection.call(move |client| async move {
+        let access = access(&client, is_local);
+        let (found, height) = access.role_listing().await?;
+        Ok((found, height, access.unproven().to_vec()))
     })
 }
 

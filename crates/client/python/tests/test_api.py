@@ -18,6 +18,11 @@ import quorate_client
 
 # These took internal types.
 GONE = {"Grant.decode", "Lease.decode", "Module.decode"}
+# A list is always the state after one block.
+GONE |= {"Items.is_snapshot", "Listing.is_snapshot"}
+# Members sign these by default. In 0.4.0, the default was `local`.
+NOW_CURRENT = {"Client.items", "Client.keys", "Client.topics", "Contract.query"}
+NOW_CURRENT |= {"Async" + one.replace(".", ".~") for one in NOW_CURRENT}
 # Only a client makes these, so their constructors are not listed.
 MADE_BY_CLIENTS = "AsyncClient AsyncContract AsyncPendingWrite AsyncWriter Blocks Calls Changes Contract Entries Held KeyHistory"
 MADE_BY_CLIENTS += " PendingWrite StreamIterator TopicHistory Writer"
@@ -75,7 +80,8 @@ def test_the_interface_of_the_last_release_is_kept() -> None:
         assert name in present
         for old in rest:
             member = old.partition("(")[0]
-            if member not in present[name] or not takes_all_calls(present[name][member], old):
+            expected = old.replace("'local'", "'current'") if f"{name}.{member}" in NOW_CURRENT else old
+            if member not in present[name] or not takes_all_calls(present[name][member], expected):
                 lost.add(f"{name}.{member}")
     assert lost == GONE
 

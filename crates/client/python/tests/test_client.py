@@ -152,6 +152,12 @@ def test_one_call_reads_a_value_a_list_or_a_topic(net: Net) -> None:
         assert client.keys("many/") == keys
         assert client.items(b"many/") == {key: key[5:] for key in keys}
         assert set(keys) < set(client.keys())
+        for read in (client.keys, client.items, client.topics):
+            found = [read("many/"), read("many/", guarantee="agreed"), read("many/", guarantee="local")]
+            assert [one.unproven for one in found] == [[], [], ["*"]]
+            assert found[0] == found[1] and found[0].height >= client.get_current(keys[-1]).written
+            with pytest.raises(InputError, match="not 'newest'"):
+                read(guarantee="newest")  # type: ignore[arg-type]
 
         for _ in range(2):
             client.execute([Append(b"colours", str(number).encode()) for number in range(700)]).committed()

@@ -47,6 +47,13 @@ def test_calls_and_queries(net: Net, operator: Client) -> None:
         count = counter.call("p").json()
         assert counter.query({"a": 1}).json() == counter.query(b"p").json() == count + 1
         assert not operator.contract("counter").query("p")
+        signed = counter.query("p", guarantee="agreed")
+        since, local = (counter.query("p", at_least=signed.height, guarantee=one) for one in ("current", "local"))
+        assert [(one.json(), one.unproven, one.fuel > 0) for one in (signed, since, local)] == [
+            (count + 1, [], False),
+            (count + 1, [], False),
+            (count + 1, ["*"], True),
+        ]
         assert counter.call('o{"ü":[1]}').json() == {"ü": [1]} and counter.query("o").json() is None
         done = counter.call("i").committed()
         place = struct.pack(">QIQ", done.height, done.receipt.transaction_path.index, done.verified.time_ms)
@@ -60,7 +67,7 @@ def test_calls_and_queries(net: Net, operator: Client) -> None:
         assert next(changes)[1].key == b"after"
 
 
-def test_keys_are_proven(net: Net, operator: Client) -> None:
+def test_keys_are_proven_or_signed(net: Net, operator: Client) -> None:
     keys = sorted(Key.read(net.directory / f"keys/{name}.pem").public for name in ("client", "operator"))
     with connect(net, "client") as client:
         counter = client.contract("counter")
@@ -69,11 +76,14 @@ def test_keys_are_proven(net: Net, operator: Client) -> None:
         own = done.receipt.transaction.transaction.sender
         assert counter.get(own) == counter.get(own, at_least=done.height) == done.json().to_bytes(8, "little")
         assert counter.get("absent") is None and counter.keys(own[:8]) == {own: counter.get(own)}
+        with Client(**net.options(timeout=1)) as hasty, pytest.raises(TooOldError):
+            hasty.contract("counter").keys(at_least=1 << 40)
         with pytest.raises(TooOldError):
-            counter.keys(at_least=1 << 40)
+            counter.keys(at_least=1 << 40, guarantee="local")
         listed = counter.keys(at_least=done.height)
         assert list(listed.items()) == [(key, counter.get(key)) for key in keys]
-        assert (listed.is_snapshot, listed.unproven) == (True, ["completeness"])
+        assert listed.height >= done.height and listed.unproven == counter.keys(guarantee="agreed").unproven == []
+        assert counter.keys(guarantee="local").unproven == ["*"]
         shown = counter.prove(own).verify(client.trust)
         assert (shown.app, shown.key, shown.value) == ("counter", own, counter.get(own))
         assert counter.record() in client.contracts() and "counter" in client.applications()
@@ -112,8 +122,12 @@ def test_failures_say_why(net: Net) -> None:
             missing.deploy(b"\0asm" + bytes(1 << 20))
         with pytest.raises(NotCommittedError, match="not an operator"):
             missing.deploy(counter_module(step=7))
-    with Client(net.directory / "genesis.toml") as reader, pytest.raises(ClientError, match="no key"):
-        reader.contract("counter").query({})
+
+
+def test_a_query_needs_no_key(net: Net) -> None:
+    with Client(**net.options(key=None)) as reader:
+        # The output has the contract's name, the caller and the sender.
+        assert reader.contract("counter").query("i").output[32:96] == bytes(64)
 
 
 def test_an_upgrade_keeps_data_and_pause(operator: Client) -> None:

@@ -43,7 +43,7 @@ def test_the_readme(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_the_guide(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plain = [example for example in examples(ROOT / "docs/develop/python.md") if "tls_trust" not in example[0]]
-    assert len(plain) == 23
+    assert len(plain) == 22
     monkeypatch.chdir(tmp_path)
     # Building the token needs Rust, so a counter stands in for it. After one call, it too answers a query with 100.
     Path("tokens.wasm").write_bytes(counter_module(step=50))

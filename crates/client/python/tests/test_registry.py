@@ -89,7 +89,13 @@ def test_operators_change_who_may_write(private_net: Net) -> None:
         assert operator.settings().registry == "private"
         assert [one.name for one in operator.operators()] == ["operator"]
         assert not operator.rights(shop).may_send
-        operator.propose([AddClient("shop", shop.public)]).committed()
+        added = operator.propose([AddClient("shop", shop.public)]).committed()
+        lists = operator.clients, operator.operators, operator.proposals, operator.roles, operator.contracts
+        for read in (*lists, operator.former_clients, operator.applications):
+            listed = read()
+            assert listed.height >= added.height and (listed.unproven, read(guarantee="local").unproven) == ([], ["*"])
+        assert [one.unproven for one in operator.operators(guarantee="local")] == [["*"]]
+        assert [one.unproven for one in (*operator.clients("shop"), *operator.operators())] == [[], []]
         assert operator.rights(shop).client == "shop"
         assert [one.key for one in operator.clients("shop")] == [shop.public]
 

@@ -1,12 +1,12 @@
 //! Shows and changes who may send transactions, and who may read the ledger.
 
-mod claims;
 mod contracts;
 pub mod governance;
 mod lists;
 mod members;
 mod proven;
 mod roles;
+mod rows;
 mod survey;
 
 use super::Client;
@@ -37,7 +37,7 @@ impl Client {
     /// Returns a handle for inspecting and changing the ledger's access rights and its lists of
     /// clients and operators.
     pub fn access(&self) -> Access<'_> {
-        Access { client: self, since: None }
+        Access { client: self, since: None, is_local: false, retries: true }
     }
 }
 
@@ -45,6 +45,9 @@ impl Client {
 ///
 /// An operator proposes changes with [`Access::propose`]. They take effect once enough operators
 /// have approved them. For changes of members and rules, see [`governance`].
+///
+/// Each list is the state after one block, which includes every change that was acknowledged before the call.
+/// f + 1 members sign it, so no entry is false or missing. In an outage, see [`Access::since`] and [`Access::local`].
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -64,6 +67,10 @@ pub struct Access<'c> {
     client: &'c Client,
     /// See [`Access::since`].
     since: Option<u64>,
+    /// See [`Access::local`].
+    is_local: bool,
+    /// See [`Access::without_retries`].
+    retries: bool,
 }
 
 impl Access<'_> {

@@ -4,14 +4,14 @@
 
 use super::Client;
 use crate::error::{ClientError, Error};
-use crate::read::{Freshness, read_header};
-use quorate_api::v1::question::What;
+use crate::read::{Authored, Freshness, Lack, Level, Pages, read_header};
 use quorate_api::v1::read_local_request::{Query, TopicRead};
 use quorate_proof::KeyRights;
+use quorate_proof::page::{Entries, Question};
 use quorate_proof::sealed::Stored;
 use quorate_sealed::{Name, Opened, Opener, SealError};
 use quorate_types::decisions::{Subject, height_in};
-use quorate_types::{PublicKey, RegistryMode, StateKey, TransactionResult};
+use quorate_types::{Digest, PublicKey, RegistryMode, StateKey, TopicLeaf, TransactionResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -339,27 +339,34 @@ impl Authors {
 
 /// Receipts prove the entries from `index` on. If they are out of reach, f + 1 members sign them.
 async fn proven_page(client: &Client, topic: &[u8], index: u64) -> Result<Vec<Entry>, Error> {
-    let mut found = Vec::new();
-    for entry in client.topic(topic).limit(PAGE.into()).read_from(index).await? {
-        if !entry.unproven().is_empty() {
-            break;
-        }
-        found.push(Entry {
-            index: entry.index,
-            height: entry.height,
-            sender: entry.sender,
-            stored: entry.entry,
-        });
+    let read = client.read_current(&[StateKey::Topic(topic)]).await?;
+    let length = read.leaf(0).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).map_or(0, |leaf| leaf.length);
+    if index >= length {
+        return Ok(Vec::new());
     }
-    if !found.is_empty() {
-        return Ok(found);
+    let mut receipts = crate::read::Authors::new(client.pool.clone(), topic.to_vec());
+    let indexes = index..length.min(index + u64::from(PAGE));
+    let proven = |Authored { entry, .. }| Entry {
+        index: entry.index,
+        height: entry.height,
+        sender: entry.sender,
+        stored: entry.entry,
+    };
+    match client.in_time(async { Ok(receipts.step(indexes).await) }).await? {
+        Ok(found) => return Ok(found.into_iter().map(proven).collect()),
+        Err(Lack::NoProof { .. }) => {}
+        Err(lack) => return Err(lack.into_error().into()),
     }
-    let asked = What::TopicEntries(TopicRead { topic: topic.to_vec(), from: index, limit: PAGE });
-    for entry in client.agreed_pager().await?.page(asked).await?.topic_entries {
-        let sender = entry.sender[..].try_into().ok().map(PublicKey);
-        found.push(Entry { index: entry.index, height: entry.height, sender, stored: entry.entry });
-    }
-    Ok(found)
+    let asked = Question::Entries(Entries { topic: topic.to_vec(), from: index, limit: PAGE });
+    let mut pages = Pages::new(client.clone(), vec![asked], Level::Since(read.state.header.height.get()));
+    let page = pages.next().await?.map(|(_, page)| page).unwrap_or_default();
+    let signed = |(index, leaf): (&[u8], &[u8])| {
+        let (height, rest) = leaf.split_first_chunk()?;
+        let (sender, stored) = rest.get(Digest::LEN..)?.split_first_chunk()?;
+        let (index, height) = (u64::from_be_bytes(index.try_into().ok()?), u64::from_be_bytes(*height));
+        Some(Entry { index, height, sender: Some(PublicKey(*sender)), stored: stored.to_vec() })
+    };
+    Ok(page.leaves().map_while(|row| signed(row.ok()?)).collect())
 }
 
 /// `None` if the blocks are pruned, or the client may not read them.

@@ -4,14 +4,14 @@ use super::{Client, deadline_after};
 use crate::checks::{at_most, check_contract, invalid};
 use crate::error::{ClientError, Error};
 use crate::gateways::{Api, Header};
-use crate::read::{AgreedAnswer, AgreedListing, AppKeys, Calls};
+use crate::read::{AppKeys, Calls, Level, Pages};
 use crate::submit::Outcome;
 use quorate_api::v1;
-use quorate_api::v1::question::{Call, What};
-use quorate_api::v1::read_list_request::AppScan;
+use quorate_proof::Nonce;
+use quorate_proof::page::{Call, Question};
 use quorate_types::contracts::{self, ContractChange};
 use quorate_types::roles::LedgerChange;
-use quorate_types::{FailReason, StateKey};
+use quorate_types::{FailReason, PublicKey, StateKey};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -25,10 +25,11 @@ impl Client {
         Contract { client: self, name }
     }
 
-    /// An access token of this client's key, which makes it the sender of a query.
-    pub(crate) async fn own_token(&self) -> Result<Header, ClientError> {
+    /// An access token of this client's key, if it has one. The token makes that key the sender of a query.
+    async fn own_token(&self) -> Result<Option<Header>, ClientError> {
         self.own_tokens.set_clock_ahead(self.clock_ahead_ms());
-        Ok(self.own_tokens.0.as_ref().ok_or(ClientError::NoKey)?.header().await?)
+        let Some(tokens) = &self.own_tokens.0 else { return Ok(None) };
+        Ok(Some(tokens.header().await?))
     }
 }
 
@@ -49,7 +50,7 @@ pub struct Contract<'c> {
     name: &'c str,
 }
 
-/// What one gateway says that a call would do. Nothing here is proven.
+/// What a call would do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueryAnswer {
@@ -61,14 +62,14 @@ pub struct QueryAnswer {
     pub failure: Option<FailReason>,
     /// The output, or the text of the failure.
     pub output: Vec<u8>,
-    /// The fuel that the call has used.
-    pub fuel: u64,
+    /// The fuel that the call has used. Only [`Contract::query_local`] tells it.
+    pub fuel: Option<u64>,
 }
 
 impl QueryAnswer {
-    /// The fields that are only a gateway's word: `*`, which stands for all.
+    /// What is only a gateway's word: nothing, or `*` for an answer of [`Contract::query_local`].
     pub fn unproven(&self) -> &'static [&'static str] {
-        &["*"]
+        if self.fuel.is_some() { &["*"] } else { &[] }
     }
 }
 
@@ -96,21 +97,60 @@ impl Contract<'_> {
         }
     }
 
-    /// Lets one gateway run `payload` with this client as its sender, and discard the writes. An honest
-    /// gateway's answer includes the block of [`crate::Access::newest`], but **a gateway can lie**.
+    /// Runs `payload` with this client as its sender, and discards the writes. The call sees every write that was
+    /// acknowledged before, and f + 1 members sign the answer. Without a key, the sender is 32 zeros.
+    ///
+    /// On a private ledger, the client needs the right to call the contract, or to read all its keys.
     ///
     /// # Errors
-    /// If the client has no registered key, the ledger has no such contract, or no gateway answers.
+    /// [`ClientError::NotFound`] if the ledger has no such contract. Otherwise like [`crate::Pager::next`].
     pub async fn query(&self, payload: impl AsRef<[u8]>) -> Result<QueryAnswer, ClientError> {
-        self.check(payload.as_ref())?;
-        self.query_since(self.client.access().newest().await?.height, payload).await
+        self.signed_query(Level::Current, payload.as_ref()).await
     }
 
-    /// Like [`Contract::query`], but any state from block `height` on will do. This saves a round of requests.
+    /// Like [`Contract::query`], but any state from block `height` on will do. This saves two rounds of requests.
     ///
     /// # Errors
     /// Like [`Contract::query`].
     pub async fn query_since(
+        &self,
+        height: u64,
+        payload: impl AsRef<[u8]>,
+    ) -> Result<QueryAnswer, ClientError> {
+        self.signed_query(Level::Since(height), payload.as_ref()).await
+    }
+
+    async fn signed_query(&self, level: Level, payload: &[u8]) -> Result<QueryAnswer, ClientError> {
+        self.check(payload)?;
+        let mut nonce = Nonce::default();
+        getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
+        let sender = self.client.key.as_ref().map_or(PublicKey([0; 32]), |key| key.public_key());
+        let call = Call { nonce, sender, contract: self.name.to_owned(), payload: payload.to_vec() };
+        let mut pages = Pages::new(self.client.clone(), vec![Question::Call(call)], level);
+        pages.token = self.client.own_token().await?;
+        let rows = pages.next().await?.map(|(_, page)| page.rows).unwrap_or_default();
+        let (endpoint, anchor) = pages.source().cloned().expect("a page must come with its block");
+        let (&reason, output) = rows.split_first().unwrap_or((&Call::NO_CONTRACT, &[]));
+        if reason == Call::NO_CONTRACT {
+            return Err(ClientError::NotFound(format!("the ledger has no contract {}", self.name).into()));
+        }
+        // A correct member has given the reason, so an unknown one comes from newer rules.
+        let failure = (reason != 0).then(|| FailReason::from_code(reason).unwrap_or(FailReason::Application));
+        Ok(QueryAnswer {
+            endpoint,
+            height: anchor.height.get(),
+            failure,
+            output: output.to_vec(),
+            fuel: None,
+        })
+    }
+
+    /// Like [`Contract::query_since`], but one gateway answers alone, and also tells the fuel. That needs no other
+    /// member, but **the answer may be false**.
+    ///
+    /// # Errors
+    /// If the ledger has no such contract, or no gateway answers.
+    pub async fn query_local(
         &self,
         height: u64,
         payload: impl AsRef<[u8]>,
@@ -125,7 +165,9 @@ impl Contract<'_> {
                 at_least: height,
             };
             let mut request = tonic::Request::new(asked);
-            request.metadata_mut().insert("authorization", token.clone());
+            if let Some(token) = &token {
+                request.metadata_mut().insert("authorization", token.clone());
+            }
             async move { api.query_contract(request).await }
         };
         let check = |answer: v1::ContractAnswer| match u8::try_from(answer.reason)
@@ -138,30 +180,7 @@ impl Contract<'_> {
         };
         let (endpoint, (failure, v1::ContractAnswer { height, output, fuel, .. })) =
             client.in_time(pool.first_valid(&pool.query_delay, ask, |_| None, check)).await?;
-        Ok(QueryAnswer { endpoint, height, failure, output, fuel })
-    }
-
-    /// Like [`Contract::query`], but f + 1 members must sign the same answer, so it is true. Each member runs
-    /// the call with its own clock: an answer that holds the time may never agree.
-    ///
-    /// # Errors
-    /// [`ClientError::NotFound`] if the members agree that there is no such contract. Otherwise like
-    /// [`Client::agreed_pager`] and [`crate::AgreedPager::page`].
-    pub async fn agreed_query(&self, payload: impl AsRef<[u8]>) -> Result<AgreedAnswer, Error> {
-        let payload = payload.as_ref().to_vec();
-        self.check(&payload)?;
-        let sender = self.client.key.as_ref().ok_or(ClientError::NoKey)?.public_key().0.to_vec();
-        let mut pager = self.client.agreed_pager().await?;
-        let answer = pager.page(What::Call(Call { contract: self.name.to_owned(), payload, sender })).await?;
-        if answer.no_contract {
-            return Err(
-                ClientError::NotFound(format!("the ledger has no contract {}", self.name).into()).into()
-            );
-        }
-        // A correct member has given the reason, so an unknown one comes from newer rules.
-        let known = u8::try_from(answer.reason).ok().and_then(FailReason::from_code);
-        let failure = (answer.reason != 0).then(|| known.unwrap_or(FailReason::Application));
-        Ok(AgreedAnswer { height: pager.height(), failure, output: answer.output })
+        Ok(QueryAnswer { endpoint, height, failure, output, fuel: Some(fuel) })
     }
 
     /// Reads the value of one of the contract's keys; `None` if the key is absent. The read is linearizable
@@ -176,8 +195,8 @@ impl Contract<'_> {
         Ok(read.leaf(0).map(<[u8]>::to_vec))
     }
 
-    /// Lists the contract's keys that start with `prefix`, in order, with their values. Each entry is
-    /// proven, but a gateway can leave one out. The list works while the contract is paused.
+    /// Lists the contract's keys that start with `prefix`, in order, with their values. The list works
+    /// while the contract is paused.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -188,19 +207,7 @@ impl Contract<'_> {
     /// # }
     /// ```
     pub fn keys(&self, prefix: impl Into<Vec<u8>>) -> AppKeys {
-        AppKeys::of_contract(self.client.clone(), self.name.to_owned(), prefix.into())
-    }
-
-    /// Like [`Contract::keys`], but f + 1 members must sign each page. So no key is missing.
-    ///
-    /// # Errors
-    /// Like [`Client::agreed_pager`] and [`crate::AgreedPager::page`].
-    pub async fn agreed_keys(&self, prefix: impl AsRef<[u8]>) -> Result<AgreedListing, Error> {
-        check_contract(self.name)?;
-        let (app, prefix) = (self.name, prefix.as_ref());
-        let page =
-            |after| What::App(AppScan { app: app.to_owned(), prefix: prefix.to_vec(), after, limit: 0 });
-        self.client.agreed_pager().await?.all(page).await
+        AppKeys::of_application(self.client, self.name, check_contract, prefix.into())
     }
 
     /// Streams the contract's committed calls, beginning with the block at height `from`. It shows only

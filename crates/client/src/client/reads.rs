@@ -1,16 +1,15 @@
 //! Reading the ledger through a client.
 
 use super::Client;
-use crate::checks::check_keys;
+use crate::checks::{check_keys, named};
 use crate::error::ClientError;
 use crate::read::{
-    AgreedPager, AppKeys, Blocks, Changes, Freshness, Guarantee, Listing, LocalRead, Pager, ProvenEntries,
-    ProvenRead, TopicEntry, VerifiedBlock, Wanted, read_all_keys, read_block, read_index, read_keys,
-    read_local,
+    AppKeys, Blocks, Changes, Freshness, Guarantee, LocalRead, ProvenEntries, ProvenRead, TopicEntry,
+    VerifiedBlock, Wanted, read_block, read_index, read_keys, read_local,
 };
 use futures_util::future::BoxFuture;
 use quorate_api::v1;
-use quorate_types::StateKey;
+use quorate_types::{StateKey, limits};
 use std::time::Duration;
 
 /// How long the client waits for a quorum to say which block is the newest, if it can do without.
@@ -24,20 +23,6 @@ impl Client {
     /// If no gateway answers.
     pub async fn read_local(&self, query: v1::read_local_request::Query) -> Result<LocalRead, ClientError> {
         self.in_time(read_local(&self.pool, query)).await
-    }
-
-    /// Begins a list that the caller reads page by page. Asks a quorum which block is the newest, and
-    /// does without if none answers.
-    pub async fn pager(&self) -> Pager {
-        Pager::new(self.pool.clone()).await
-    }
-
-    /// Begins a list whose pages f + 1 members sign, so that none can invent an entry or leave one out.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Client::read_current`].
-    pub async fn agreed_pager(&self) -> Result<AgreedPager, ClientError> {
-        Ok(AgreedPager::new(self.clone(), self.current_height().await?))
     }
 
     /// Reads `keys` from the state as of a certified block. The block header proves each key's
@@ -109,30 +94,27 @@ impl Client {
     /// # Errors
     /// Fails in the same cases as [`Client::read_current`].
     pub async fn current_height(&self) -> Result<u64, ClientError> {
-        match self.read_current(&[StateKey::Registry]).await {
-            Err(ClientError::TooOld(_)) if self.in_time(read_index(&self.pool, true)).await? == 0 => Ok(0),
-            // The first block may have come meanwhile.
-            Err(ClientError::TooOld(_)) => {
-                self.read_current(&[StateKey::Registry]).await.map(|read| read.state.header.height.get())
+        Ok(self.current_block().await?.1)
+    }
+
+    /// Like [`Client::current_height`], with the gateway that has proven the block.
+    pub(crate) async fn current_block(&self) -> Result<(Option<String>, u64), ClientError> {
+        let read = match self.read_current(&[StateKey::Registry]).await {
+            Err(ClientError::TooOld(_)) if self.in_time(read_index(&self.pool, true)).await? == 0 => {
+                return Ok((None, 0));
             }
-            read => read.map(|read| read.state.header.height.get()),
-        }
+            // The first block may have come meanwhile.
+            Err(ClientError::TooOld(_)) => self.read_current(&[StateKey::Registry]).await?,
+            read => read?,
+        };
+        Ok((Some(read.endpoint), read.state.header.height.get()))
     }
 
-    /// Returns all keys that start with `prefix`. See [`crate::Kv::list`] for details.
-    pub(crate) async fn list_keys(
-        &self,
-        prefix: &[u8],
-        without_values: bool,
-    ) -> Result<Listing, ClientError> {
-        let height = self.read_index().await?;
-        self.in_time(read_all_keys(&self.pool, prefix, without_values, height)).await
-    }
-
-    /// Lists the keys of the application `app` that start with `prefix`, each with its proven value.
-    /// For a contract, use [`crate::Contract::keys`], and for `kv`, [`crate::Kv::list`].
+    /// Lists the keys of the application `app` that start with `prefix`, with their values.
+    /// For a contract, use [`crate::Contract::keys`], and for `kv`, [`crate::Kv::keys`].
     pub fn app_keys(&self, app: &str, prefix: impl Into<Vec<u8>>) -> AppKeys {
-        AppKeys::of_application(self.clone(), app.to_owned(), prefix.into())
+        let check = |name: &str| named("the application's name", name.as_bytes(), limits::MAX_APP_BYTES);
+        AppKeys::of_application(self, app, check, prefix.into())
     }
 
     /// See [`crate::Topic::read_from`].

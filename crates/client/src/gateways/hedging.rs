@@ -29,12 +29,19 @@ pub(crate) fn straggler_wait(took: Duration) -> Duration {
 /// second one. The client thus sends about 5 % more requests. In return, a caller does not have to
 /// wait for a slow gateway.
 #[derive(Debug, Default)]
-pub(crate) struct HedgeDelay(Mutex<VecDeque<Duration>>);
+pub(crate) struct HedgeDelay {
+    recent: Mutex<VecDeque<Duration>>,
+    least: Duration,
+}
 
 impl HedgeDelay {
+    pub(crate) fn at_least(least: Duration) -> Self {
+        Self { least, ..Self::default() }
+    }
+
     /// Records how long a gateway took to give a valid answer.
     pub(crate) fn record(&self, time: Duration) {
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         if recent.len() == SAMPLE_COUNT {
             recent.pop_front();
         }
@@ -44,12 +51,12 @@ impl HedgeDelay {
     /// How long the client waits for one gateway's answer before it also asks the next gateway.
     pub(crate) fn get(&self) -> Duration {
         let mut recent: Vec<Duration> =
-            self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect();
+            self.recent.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect();
         if recent.len() < MIN_SAMPLE_COUNT {
-            return INITIAL_DELAY;
+            return INITIAL_DELAY.max(self.least);
         }
         recent.sort_unstable();
-        recent[recent.len() * 19 / 20].clamp(MIN_DELAY, MAX_DELAY)
+        recent[recent.len() * 19 / 20].clamp(MIN_DELAY.max(self.least), MAX_DELAY)
     }
 }
 

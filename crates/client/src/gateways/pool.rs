@@ -45,6 +45,8 @@ pub(crate) struct Pool {
     pub(crate) proven_delay: HedgeDelay,
     /// The response times of queries of contracts.
     pub(crate) query_delay: HedgeDelay,
+    /// The response times of pages. They vary with the size of a list, so the shortest say little.
+    pub(crate) pages_delay: HedgeDelay,
 }
 
 impl Pool {
@@ -65,6 +67,7 @@ impl Pool {
             local_delay: HedgeDelay::default(),
             proven_delay: HedgeDelay::default(),
             query_delay: HedgeDelay::default(),
+            pages_delay: HedgeDelay::at_least(Duration::from_millis(500)),
         }
     }
 
@@ -157,10 +160,25 @@ impl Pool {
     where
         F: Future<Output = Result<tonic::Response<W>, tonic::Status>>,
     {
+        self.first_valid_from(None, delay, ask, header, check).await
+    }
+
+    /// Like [`Pool::first_valid`], but begins with the gateway at `first`, unless others have lied less.
+    pub(crate) async fn first_valid_from<W, T, F>(
+        &self,
+        first: Option<&str>,
+        delay: &HedgeDelay,
+        ask: impl Fn(Api) -> F,
+        header: impl Fn(&W) -> Option<&v1::Header>,
+        check: impl Fn(W) -> Result<T, String>,
+    ) -> Result<(String, T), ClientError>
+    where
+        F: Future<Output = Result<tonic::Response<W>, tonic::Status>>,
+    {
         let mut wait = Wait::up_to(self.patience);
         loop {
             let mut lacking = Lacking::default();
-            let error = match self.ask_in_turn(delay, &ask, &header, &check, &mut lacking).await {
+            let error = match self.ask_in_turn((first, delay), &ask, &header, &check, &mut lacking).await {
                 Ok(found) => return Ok(found),
                 // Callers have other ways to read after these two.
                 Err(error @ (ClientError::TooOld(_) | ClientError::MayNotRead(_))) => return Err(error),
@@ -178,7 +196,7 @@ impl Pool {
     /// finish. Otherwise a gateway that sends an endless answer could hold back the refusal.
     async fn ask_in_turn<W, T, F>(
         &self,
-        delay: &HedgeDelay,
+        (first, delay): (Option<&str>, &HedgeDelay),
         ask: &impl Fn(Api) -> F,
         header: &impl Fn(&W) -> Option<&v1::Header>,
         check: &impl Fn(W) -> Result<T, String>,
@@ -189,6 +207,7 @@ impl Pool {
     {
         let gateways = self.gateways();
         let mut others = self.in_order(&gateways);
+        others.as_mut_slice().sort_by_key(|gateway| (gateway.invalid_answers(), first != Some(&gateway.url)));
         let mut asked = FuturesUnordered::new();
         let mut last = ClientError::Unreachable(Failures::default());
         let (mut refusals, mut end) = (0, None);
@@ -319,7 +338,10 @@ fn is_more_useful(error: &ClientError, last: &ClientError) -> bool {
         // Callers have other ways to read for a key that lacks a right, and a liar must not bar those.
         (ClientError::BadAnswer { .. }, ClientError::MayNotRead(_)) => false,
         // A caught lie must not pass for missing data.
-        (ClientError::NotFound(_) | ClientError::Pruned(_), ClientError::BadAnswer { .. }) => false,
+        (
+            ClientError::NotFound(_) | ClientError::Pruned(_) | ClientError::StateGone(_),
+            ClientError::BadAnswer { .. },
+        ) => false,
         _ => true,
     }
 }

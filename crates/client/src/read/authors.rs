@@ -4,7 +4,7 @@
 //! entry and its index. Indexes are consecutive, so no gateway can leave an entry out.
 
 use super::certified::Offer;
-use super::lists::LIMIT;
+use super::scan::LIMIT;
 use super::sources::{Lack, Progress, ask, forged, from_any};
 use super::topic::{TopicEntry, listed};
 use crate::error::ClientError;

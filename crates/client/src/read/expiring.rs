@@ -3,9 +3,8 @@
 //! Nothing proves that such a list is complete, so the client joins the lists of f + 1 gateways. It
 //! believes an entry that all of them have, and checks every other with a proof.
 
-use super::lists::LIMIT;
 use super::proven::{Freshness, read_keys};
-use super::scan::ask_page;
+use super::scan::{LIMIT, ask_page};
 use crate::checks::MAX_KEYS;
 use crate::gateways::{Api, Gateway, Limit, Pool, READ_TIMEOUT, wall_ms};
 use crate::link::NO_ANSWER;
@@ -109,7 +108,7 @@ async fn list_of(
     let (mut claims, mut lacks_through, mut bytes, start) = (BTreeSet::new(), None, 0, Instant::now());
     loop {
         let list = List::Expiring(ExpiringSince { keys: Some(keys.clone()), height, block_time_ms: time.0 });
-        let ask = |api: Api| ask_page(api, list.clone(), 0, wall_ms());
+        let ask = |api: Api| ask_page(api, list.clone(), wall_ms());
         let (page, may_lack) = gateway.ask(Limit::Stall(READ_TIMEOUT), ask).await?;
         if page.height < height {
             if start.elapsed() > READ_TIMEOUT {

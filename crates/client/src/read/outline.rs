@@ -7,7 +7,7 @@
 //! The first pass may begin at any earlier leaf of the topic. That leaf needs no trust: only the true
 //! one, with the true entries, leads to the certified hash.
 
-use super::lists::is_full;
+use super::scan::is_full;
 use super::sources::{Lack, Progress, forged, from_any};
 use super::topic::{TopicEntry, listed};
 use crate::error::ClientError;
@@ -103,7 +103,6 @@ impl Page {
         if leaf != self.after {
             return Err(forged(gateway, MISMATCH).into());
         }
-        entries.iter_mut().for_each(|entry| entry.unproven = &["id", "height", "sender"]);
         Ok((gateway.url.clone(), entries))
     }
 }

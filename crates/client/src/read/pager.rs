@@ -1,227 +1,301 @@
-//! Reads a list page by page, from one state if a gateway can hold it.
+//! Lists of keys, topics and leases.
 
-use super::linearizable::try_read_index;
-use super::proven::{LocalRead, OTHER_REQUEST};
-use super::scan::{ask_local, ask_page};
+use super::pages::{Level, Pages};
+use super::topic::TopicEntry;
+use crate::checks::at_most;
+use crate::client::Client;
 use crate::error::ClientError;
-use crate::gateways::{Api, Limit, Pool, READ_TIMEOUT, wall_ms};
-use quorate_api::v1::ReadLocalResponse;
-use quorate_api::v1::read_list_request::List;
-use quorate_api::v1::read_local_request::{KvScan, Query};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tokio::time::timeout;
-use tonic::{Response, Status};
+use quorate_proof::page::{Entries, Leaves, Question};
+use quorate_types::operation::StoredValue;
+use quorate_types::{Lease, LedgerTime, StateKey, TopicLeaf};
+use std::time::Duration;
 
-/// How long a list waits for a quorum to say which block is the newest, and then for a gateway to
-/// reach that block. After this time, the list does without.
-const CURRENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause before the client asks again, if all gateways were behind.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The longest prefix or cursor of a list.
+const MAX_NAME_BYTES: usize = u16::MAX as usize;
 
-/// The blocks from whose states a list was read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// A key with its value, from [`crate::Kv::list`].
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ListHeights {
-    /// The lowest height.
-    pub first: u64,
-    /// The highest height.
-    pub last: u64,
+pub struct KeyValue {
+    /// The key.
+    pub key: Vec<u8>,
+    /// The value.
+    pub value: Vec<u8>,
+    /// The height of the block that set the value.
+    pub height: u64,
+    /// The zero-based index of the transaction that set the value. That transaction is in block
+    /// `height`.
+    pub index: u32,
+    /// When the key expires, if it does.
+    pub expires: Option<LedgerTime>,
 }
 
-impl ListHeights {
-    /// Whether the whole list is the state after one block. If not, each entry existed at some
-    /// block from `first` to `last`, but the list as a whole may never have.
-    pub fn is_snapshot(&self) -> bool {
-        self.first == self.last
-    }
+/// A key of an application or a contract, with its value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AppEntry {
+    /// The key.
+    pub key: Vec<u8>,
+    /// The value.
+    pub value: Vec<u8>,
+}
 
-    /// The heights of a list that is the state after the block at `height`.
-    pub fn at(height: u64) -> Self {
-        Self { first: height, last: height }
-    }
+/// A whole list, from [`Pager::all`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listing<T = KeyValue> {
+    /// The entries, in the order of their keys.
+    pub entries: Vec<T>,
+    /// The block whose state the list shows. To follow the keys from there, watch from the next block.
+    pub height: u64,
+    /// The time of that block.
+    pub time: LedgerTime,
+    /// See [`Pager::rest`].
+    pub rest: Option<Vec<u8>>,
+    is_local: bool,
+}
 
-    /// The range that covers both `self` and `other`.
-    pub(crate) fn with(self, other: Option<Self>) -> Self {
-        other.map_or(self, |other| Self {
-            first: self.first.min(other.first),
-            last: self.last.max(other.last),
-        })
+impl<T> Listing<T> {
+    /// What is only a gateway's word: nothing, or `*` for a [`Pager::local`] list.
+    pub fn unproven(&self) -> &'static [&'static str] {
+        if self.is_local { &["*"] } else { &[] }
     }
 }
 
-/// Reads the pages of one list, so that the caller needs memory for only one of them.
-/// [`crate::Client::pager`] makes one. The pages have no proof.
+/// Reads a list page by page. [`crate::Kv::keys`], [`crate::Contract::keys`], [`Client::app_keys`],
+/// [`Client::topics`] and [`Client::leases`] make one.
 ///
-/// The gateway that sends the first page holds its state for the others. If it fails or cannot hold
-/// the state, the list goes on in a newer one, and [`Pager::heights`] shows that.
+/// The list is the state after one block, which includes every write that was acknowledged before the first page
+/// was asked for. f + 1 members sign each page, so no entry is false or missing. The pager reads up to 64 MiB ahead.
 ///
 /// ```no_run
 /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::ClientError> {
-/// use quorate_client::v1::read_local_request::{KvScan, Query};
-/// let (mut pager, mut scan) = (client.pager().await, KvScan::default());
-/// loop {
-///     let page = pager.page(Query::KvScan(scan.clone())).await?.answer;
-///     println!("{} keys", page.entries.len());
-///     if page.more != Some(true) {
-///         break;
-///     }
-///     scan.after = Some(page.next);
+/// let mut keys = client.kv().keys("order/");
+/// while let Some(page) = keys.next().await? {
+///     println!("{} keys at block {}", page.len(), keys.height());
 /// }
-/// println!("one moment: {}", pager.heights().is_snapshot());
 /// # Ok(())
 /// # }
 /// ```
 #[derive(Debug)]
-pub struct Pager {
-    pool: Arc<Pool>,
-    /// The read index (X1), if the first page satisfies it.
-    current: Option<u64>,
-    /// The gateway that sent the latest page, and the heights so far.
-    begun: Option<(String, ListHeights)>,
-    /// The length of the topic in the state of the first page.
-    topic_length: Option<u64>,
+#[must_use = "a pager reads nothing until `next` or `all` is called"]
+pub struct Pager<T> {
+    client: Client,
+    /// The bytes with which the state keys begin, or the invalid name of their application with its check.
+    space: Result<Vec<u8>, (String, CheckName)>,
+    /// Its keys lack `space`.
+    list: Leaves,
+    level: Level,
+    at: Option<u64>,
+    asks_once: bool,
+    decode: fn(Vec<u8>, &[u8]) -> Option<T>,
+    pages: Option<Pages>,
+    rest: Option<Vec<u8>>,
 }
 
-enum Asked {
-    Held(List),
-    Local(Query),
-}
+type CheckName = fn(&str) -> Result<(), ClientError>;
 
-impl Pager {
-    pub(crate) async fn new(pool: Arc<Pool>) -> Self {
-        let mut current = None;
-        if pool.gateways().len() >= pool.quorum() {
-            current = timeout(CURRENT_TIMEOUT, try_read_index(&pool, false)).await.ok().flatten();
-        }
-        Self { pool, current, begun: None, topic_length: None }
-    }
+/// The keys of an application or a contract.
+pub type AppKeys = Pager<AppEntry>;
 
-    /// Reads the next page of keys (`KvScan`), of topics (`TopicPage`), or of a topic's entries
-    /// (`TopicRead`). A topic ends where it ended in the state of the first page.
-    ///
-    /// # Errors
-    /// If no gateway answers, or none has reached the block of the first page.
-    pub async fn page(&mut self, query: Query) -> Result<LocalRead, ClientError> {
-        self.read(match query {
-            Query::KvScan(scan) => Asked::Held(List::Keys(scan)),
-            Query::TopicPage(topics) => Asked::Held(List::Topics(topics)),
-            other => Asked::Local(other),
+impl Pager<KeyValue> {
+    pub(crate) fn of_keys(client: &Client, prefix: Vec<u8>) -> Self {
+        Self::new(client, Ok(StateKey::Kv(&[]).to_bytes()), prefix, |key, leaf| {
+            let StoredValue { value, height, index, expires } = StoredValue::from_bytes(leaf).ok()?;
+            Some(KeyValue { key, value, height, index, expires })
         })
-        .await
     }
 
-    /// Reads the next page of leases. The `key` of an entry is a lease's name, and
-    /// [`crate::Lease::from_bytes`] decodes its `value`.
+    /// Leaves the values empty, so that the gateway need not send them.
+    pub fn without_values(mut self) -> Self {
+        self.list.without_values = true;
+        self
+    }
+}
+
+impl Pager<AppEntry> {
+    pub(crate) fn of_application(client: &Client, name: &str, check: CheckName, prefix: Vec<u8>) -> Self {
+        let space =
+            check(name).map(|()| StateKey::Of(name, &[]).to_bytes()).map_err(|_| (name.to_owned(), check));
+        Self::new(client, space, prefix, |key, leaf| Some(AppEntry { key, value: leaf.to_vec() }))
+    }
+
+    /// Leaves the values empty, so that the gateway need not send them.
+    pub fn without_values(mut self) -> Self {
+        self.list.without_values = true;
+        self
+    }
+}
+
+impl Client {
+    /// Lists the topics whose names start with `prefix`, each with its length and hash.
+    pub fn topics(&self, prefix: impl Into<Vec<u8>>) -> Pager<(Vec<u8>, TopicLeaf)> {
+        let decode = |name, leaf: &[u8]| Some((name, TopicLeaf::from_bytes(leaf).ok()?));
+        Pager::new(self, Ok(StateKey::Topic(&[]).to_bytes()), prefix.into(), decode)
+    }
+
+    /// Reads one page of a topic's entries with their authors, from the index `from` on. f + 1 members sign it, so
+    /// it needs no receipts. It is current, and has at most `limit` entries. If more follow, [`Listing::rest`] is the
+    /// next index, in 8 bytes.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Pager::page`].
-    pub async fn leases(&mut self, scan: KvScan) -> Result<LocalRead, ClientError> {
-        self.read(Asked::Held(List::Leases(scan))).await
-    }
-
-    /// The blocks of the pages so far.
-    pub fn heights(&self) -> ListHeights {
-        self.begun.as_ref().map_or_else(ListHeights::default, |(_, heights)| *heights)
-    }
-
-    /// Whether a quorum has confirmed that the first page's block includes every write that was
-    /// acknowledged before this pager was made.
-    pub fn is_current(&self) -> bool {
-        self.current.is_some()
-    }
-
-    async fn read(&mut self, asked: Asked) -> Result<LocalRead, ClientError> {
-        let start = Instant::now();
-        let mut read = loop {
-            match self.ask(&asked).await {
-                Err(ClientError::TooOld(_)) if start.elapsed() < READ_TIMEOUT => {
-                    // A faulty member may have claimed a block that does not exist.
-                    if self.begun.is_none() && start.elapsed() > CURRENT_TIMEOUT {
-                        self.current = None;
-                    }
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
-                read => break read?,
-            }
-        };
-        let (page, before) = (&mut read.answer, self.begun.as_ref().map(|(_, heights)| *heights));
-        let mut heights = ListHeights::at(page.height).with(before);
-        if matches!(asked, Asked::Local(Query::TopicRead(_))) {
-            if before.is_none() {
-                self.topic_length = page.topics.first().map(|topic| topic.length);
-            }
-            // Entries never change, so those below the first length are the same in later states.
-            if let Some(length) = self.topic_length {
-                page.topic_entries.retain(|entry| entry.index < length);
-                page.more = Some(page.topic_entries.last().is_some_and(|last| last.index + 1 < length));
-                heights = before.unwrap_or(heights);
-            }
-        }
-        self.begun = Some((read.endpoint.clone(), heights));
-        Ok(read)
-    }
-
-    /// Asks the gateway of the latest page. Only that one holds the state, so the others are asked
-    /// only if it fails or is very slow.
-    async fn ask(&self, asked: &Asked) -> Result<LocalRead, ClientError> {
-        let (pool, asked_ms) = (&self.pool, wall_ms());
-        let ask = |api: Api| self.ask_one(api, asked, asked_ms);
-        let check = |answer: ReadLocalResponse| {
-            if answer.asked_ms == asked_ms { Ok(answer) } else { Err(OTHER_REQUEST.to_owned()) }
-        };
-        let any = pool.first_valid(&pool.local_delay, ask, |_| None, check);
-        let gateways = pool.gateways();
-        let latest = self.begun.as_ref().and_then(|(url, _)| gateways.iter().find(|one| one.url == *url));
-        let (endpoint, answer) = match latest {
-            None => any.await?,
-            Some(gateway) => {
-                let same = async {
-                    let answer = gateway
-                        .ask(Limit::Stall(READ_TIMEOUT), ask)
-                        .await
-                        .map_err(String::from)
-                        .and_then(check);
-                    answer.map(|answer| (gateway.url.clone(), answer))
-                };
-                tokio::pin!(same);
-                match timeout(READ_TIMEOUT, &mut same).await {
-                    Ok(Ok(found)) => found,
-                    Ok(Err(_)) => any.await?,
-                    Err(_) => tokio::select! {
-                        Ok(found) = same => found,
-                        found = any => found?,
-                    },
-                }
-            }
-        };
-        Ok(LocalRead { endpoint, answer })
-    }
-
-    /// Asks one gateway. An answer from too old a state counts as a refusal.
-    async fn ask_one(
+    /// Like [`Pager::next`]. Also if the members have pruned the block with the first entry.
+    pub async fn topic_page(
         &self,
-        api: Api,
-        asked: &Asked,
-        asked_ms: u64,
-    ) -> Result<Response<ReadLocalResponse>, Status> {
-        let first = self.heights().first;
-        let answer = match asked {
-            Asked::Held(list) => ask_page(api, list.clone(), first, asked_ms).await?.map(|(page, _)| page),
-            Asked::Local(query) => ask_local(api, query.clone(), asked_ms).await?,
+        topic: &[u8],
+        from: u64,
+        limit: u32,
+    ) -> Result<Listing<TopicEntry>, ClientError> {
+        at_most("the topic", topic.len(), MAX_NAME_BYTES)?;
+        let asked = Question::Entries(Entries { topic: topic.to_vec(), from, limit });
+        let mut pages = Pages::new(self.clone(), vec![asked], Level::Current);
+        let page = pages.next().await?.map(|(_, page)| page).unwrap_or_default();
+        let (gateway, anchor) = pages.source().expect("a page must come with its block");
+        let entries: Option<_> = page.leaves().map(|row| TopicEntry::from_row(row.ok()?)).collect();
+        let entries = entries.ok_or_else(|| ClientError::bad_answer(gateway, "an entry is malformed"))?;
+        let rest = Some(page.next).filter(|next| !next.is_empty());
+        Ok(Listing { entries, height: anchor.height.get(), time: anchor.time, rest, is_local: false })
+    }
+
+    /// Lists the leases whose names start with `prefix`, and which hold at the time of the list's block.
+    pub fn leases(&self, prefix: impl Into<Vec<u8>>) -> Pager<(Vec<u8>, Lease)> {
+        let decode = |name, leaf: &[u8]| Some((name, Lease::from_bytes(leaf).ok()?));
+        Pager::new(self, Ok(StateKey::Lease(&[]).to_bytes()), prefix.into(), decode)
+    }
+}
+
+impl<T> Pager<T> {
+    fn new(
+        client: &Client,
+        space: Result<Vec<u8>, (String, CheckName)>,
+        prefix: Vec<u8>,
+        decode: fn(Vec<u8>, &[u8]) -> Option<T>,
+    ) -> Self {
+        let list = Leaves { prefix, ..Leaves::default() };
+        Self {
+            client: client.clone(),
+            space,
+            list,
+            level: Level::Current,
+            at: None,
+            asks_once: false,
+            decode,
+            pages: None,
+            rest: None,
+        }
+    }
+
+    /// Lists only `key` and the keys that come after it, in byte order.
+    pub fn from(mut self, key: impl Into<Vec<u8>>) -> Self {
+        self.list.from = key.into();
+        self
+    }
+
+    /// Lists only the keys that come after `key`, in byte order.
+    pub fn after(self, key: impl Into<Vec<u8>>) -> Self {
+        self.from([key.into(), vec![0]].concat())
+    }
+
+    /// Ends the list after this many entries. 0 stands for no limit.
+    pub fn limit(mut self, entries: u32) -> Self {
+        self.list.limit = entries;
+        self
+    }
+
+    /// Goes on with an earlier list, whose [`Pager::height`] was `height`. Members keep its state for a few minutes.
+    /// After that, the list fails with [`ClientError::StateGone`].
+    pub fn at(self, height: u64) -> Self {
+        Self { at: Some(height), ..self }
+    }
+
+    /// Accepts any state from block `height` on. The list then needs only f + 1 members, but may be old.
+    pub fn since(self, height: u64) -> Self {
+        Self { level: Level::Since(height), ..self }
+    }
+
+    /// Takes one gateway's word. The list then needs no other member, but **may be old or false**.
+    pub fn local(self) -> Self {
+        Self { level: Level::Local, ..self }
+    }
+
+    /// The block whose state the list shows. 0 before the first call of [`Pager::next`].
+    pub fn height(&self) -> u64 {
+        self.pages.as_ref().and_then(Pages::source).map_or(0, |(_, anchor)| anchor.height.get())
+    }
+
+    /// The time of that block.
+    pub fn time(&self) -> LedgerTime {
+        self.pages.as_ref().and_then(Pages::source).map_or(LedgerTime(0), |(_, anchor)| anchor.time)
+    }
+
+    /// The gateway of the latest page, and how long it claims to have been out of contact with a quorum.
+    pub fn gateway(&self) -> Option<(&str, Duration)> {
+        let pages = self.pages.as_ref()?;
+        Some((&pages.source()?.0, pages.silent()))
+    }
+
+    /// The key with which the list goes on after the pages so far, as when it has reached its [`Pager::limit`].
+    /// Pass it to [`Pager::from`], together with [`Pager::at`].
+    pub fn rest(&self) -> Option<&[u8]> {
+        self.rest.as_deref()
+    }
+
+    /// What is only a gateway's word: nothing, or `*` for a [`Pager::local`] list.
+    pub fn unproven(&self) -> &'static [&'static str] {
+        if self.level == Level::Local { &["*"] } else { &[] }
+    }
+
+    /// Reads the next page, which is never empty; `None` after the last one. It is safe to retry after an error.
+    ///
+    /// # Errors
+    /// [`ClientError::NotAgreed`] if too few members answer within the client's timeout, and
+    /// [`ClientError::StateGone`] if they no longer keep the list's state. On a private ledger, also if no grant of
+    /// the key covers the whole prefix.
+    pub async fn next(&mut self) -> Result<Option<Vec<T>>, ClientError> {
+        let space = match &self.space {
+            Ok(space) => space,
+            Err((name, check)) => return check(name).map(|()| None),
         };
-        let (page, least) = (answer.get_ref(), first.max(self.current.unwrap_or(0)));
-        if page.height < least {
-            return Err(Status::failed_precondition(format!("it has not reached block {least}")));
+        let Leaves { prefix, from, .. } = &self.list;
+        at_most("the prefix or key", prefix.len().max(from.len()), MAX_NAME_BYTES)?;
+        let pages = self.pages.get_or_insert_with(|| {
+            let [prefix, from] = [prefix, from].map(|key| [&space[..], key].concat());
+            let question = Question::Leaves(Leaves { prefix, from, ..self.list });
+            let mut pages = Pages::new(self.client.clone(), vec![question], self.level);
+            (pages.at, pages.asks_once) = (self.at, self.asks_once);
+            pages
+        });
+        while let Some((_, page)) = pages.next().await? {
+            self.rest = page.next.get(space.len()..).map(<[u8]>::to_vec);
+            let decode = |(key, leaf): (&[u8], &[u8])| (self.decode)(key[space.len()..].to_vec(), leaf);
+            let entries = page.leaves().map(|row| row.ok().and_then(decode)).collect::<Option<Vec<T>>>();
+            let gateway = pages.source().map_or("", |(gateway, _)| gateway);
+            let entries = entries.ok_or_else(|| ClientError::bad_answer(gateway, "an entry is malformed"))?;
+            if !entries.is_empty() {
+                return Ok(Some(entries));
+            }
         }
-        // A node counts a new entry shortly before it can send it.
-        if let Asked::Local(Query::TopicRead(read)) = asked
-            && let Some(length) = self.topic_length.or(page.topics.first().map(|topic| topic.length))
-            && page.topic_entries.is_empty()
-            && read.from < length
-        {
-            return Err(Status::failed_precondition(format!("it does not have entry {} yet", read.from)));
+        Ok(None)
+    }
+
+    /// Reads only the pages of one request, which have at most 4 MiB. [`Listing::rest`] says where the list goes on.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Pager::next`].
+    pub async fn part(self) -> Result<Listing<T>, ClientError> {
+        Self { asks_once: true, ..self }.all().await
+    }
+
+    /// Reads all remaining pages.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Pager::next`].
+    pub async fn all(mut self) -> Result<Listing<T>, ClientError> {
+        let mut entries = Vec::new();
+        while let Some(page) = self.next().await? {
+            entries.extend(page);
         }
-        Ok(answer)
+        let (height, time, is_local) = (self.height(), self.time(), self.level == Level::Local);
+        Ok(Listing { entries, height, time, rest: self.rest, is_local })
     }
 }

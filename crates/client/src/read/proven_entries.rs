@@ -3,8 +3,8 @@
 use super::authors::Authors;
 use super::outline::Outline;
 use super::proven::{Freshness, read_keys};
-use super::sources::{Lack, Progress, from_any};
-use super::topic::{TopicEntry, listed};
+use super::sources::Lack;
+use super::topic::TopicEntry;
 use crate::error::ClientError;
 use crate::gateways::Pool;
 use futures_util::future::BoxFuture;
@@ -27,8 +27,6 @@ pub(crate) struct Wanted {
     pub(crate) end: u64,
     /// Whether to prove authors, where that is possible.
     pub(crate) authors: bool,
-    /// Whether to prove the other entries by the running hash, which needs all entries after `since`.
-    pub(crate) hashes: bool,
 }
 
 /// The proven entries of a topic as of one block, page by page. [`crate::Topic::proven_pages`]
@@ -70,7 +68,7 @@ impl ProvenEntries {
         }
         wanted.end = wanted.end.min(leaf.length);
         let are_few = wanted.end.saturating_sub(wanted.from).saturating_mul(HASHED_PER_WANTED) < hashed;
-        let by_receipts = wanted.authors || (wanted.hashes && are_few);
+        let by_receipts = wanted.authors || are_few;
         let has_skipped = wanted.from > wanted.since.length;
         let mut entries = Self {
             height,
@@ -133,13 +131,6 @@ impl ProvenEntries {
                 }
             }
             let end = self.authors_from.min(self.wanted.end);
-            if !self.wanted.hashes {
-                let (gateways, progress) = (pool.gateways(), Progress::default());
-                let read = |gateway| async move { Ok(listed(gateway, topic, from..end).await?) };
-                return from_any(pool, pool.in_order(&gateways), &progress, read)
-                    .await
-                    .map_err(Lack::into_error);
-            }
             let outline = match &mut self.outline {
                 Some(outline) => outline,
                 none => none.insert(Outline::read(pool, topic, self.wanted.since, self.leaf).await?),

@@ -4,17 +4,25 @@ use crate::gateways::Api;
 use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::Query;
 use quorate_api::v1::{ListPage, ReadListRequest, ReadLocalRequest, ReadLocalResponse};
+use quorate_types::limits;
 use tonic::{Response, Status};
 
-/// Asks one gateway for a page of `list`. `height` is that of the first page, or 0 to ask for the
-/// first page. Also returns [`ListPage::may_lack`].
+/// How many entries the client asks for at once.
+#[expect(clippy::cast_possible_truncation, reason = "the limit is 1,000")]
+pub(super) const LIMIT: u32 = limits::MAX_LIST_ENTRIES as u32;
+
+/// Whether so many entries, of so many bytes, are about what an honest gateway sends at once.
+pub(super) fn is_full(entries: usize, bytes: usize) -> bool {
+    entries >= limits::MAX_LIST_ENTRIES || bytes >= limits::MAX_PAGE_BYTES / 2
+}
+
+/// Asks one gateway for a page of `list`. Also returns [`ListPage::may_lack`].
 pub(super) async fn ask_page(
     mut api: Api,
     list: List,
-    height: u64,
     asked_ms: u64,
 ) -> Result<Response<(ReadLocalResponse, bool)>, Status> {
-    let answer = api.read_list(ReadListRequest { list: Some(list), height, asked_ms }).await?;
+    let answer = api.read_list(ReadListRequest { list: Some(list), height: 0, asked_ms }).await?;
     Ok(answer.map(|ListPage { page, may_lack, .. }| (page.unwrap_or_default(), may_lack)))
 }
 

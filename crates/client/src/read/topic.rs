@@ -1,6 +1,6 @@
 //! The entries of a topic, as one gateway lists them.
 
-use super::lists::LIMIT;
+use super::scan::LIMIT;
 use super::scan::ask_local;
 use super::sources::{ask, forged};
 use crate::error::ClientError;
@@ -33,10 +33,24 @@ pub struct TopicEntry {
 impl TopicEntry {
     /// The fields that are only a gateway's word. These are `id`, `height` and `sender` if the key
     /// may not read the entry's receipt, if the entry is older than a reopening, or after
-    /// [`crate::Topic::without_authors`]. In these cases, [`crate::Topic::read_from`] adds `entry`,
-    /// unless it begins at index 0, or at the leaf of [`crate::Topic::since`].
+    /// [`crate::Topic::without_authors`].
     pub fn unproven(&self) -> &'static [&'static str] {
         self.unproven
+    }
+
+    /// Decodes a row of a signed page.
+    pub(super) fn from_row((index, leaf): (&[u8], &[u8])) -> Option<Self> {
+        let (height, rest) = leaf.split_first_chunk()?;
+        let (id, rest) = rest.split_first_chunk()?;
+        let (sender, entry) = rest.split_first_chunk()?;
+        Some(Self {
+            index: u64::from_be_bytes(index.try_into().ok()?),
+            entry: entry.to_vec(),
+            id: TransactionId(*id),
+            height: u64::from_be_bytes(*height),
+            sender: Some(PublicKey(*sender)),
+            unproven: &[],
+        })
     }
 
     fn from_wire(found: v1::TopicEntry) -> Self {
@@ -46,7 +60,7 @@ impl TopicEntry {
             id: TransactionId(found.txid.try_into().unwrap_or_default()),
             height: found.height,
             sender: found.sender.try_into().ok().map(PublicKey),
-            unproven: &["entry", "id", "height", "sender"],
+            unproven: &["id", "height", "sender"],
         }
     }
 }

@@ -9,6 +9,7 @@ const WHAT = new Map([
   ["SubmitAndWait", "receipt"],
   ["GetOutcome", "receipt"],
   ["ProveState", "value"],
+  ["ReadPages", "list"],
   ["GetMark", "read mark"],
   ["RelayMark", "read mark"],
   ["GetHeaders", "header"],

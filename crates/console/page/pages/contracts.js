@@ -1,12 +1,12 @@
 // The list of contracts, or how to deploy the first.
 
 import { h } from "../ui/dom.js";
-import { button, card, heading, reported, table, verified } from "../ui/parts.js";
+import { button, card, heading, table } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
 import { number, shortHash, size } from "../ui/words.js";
 import { contractState } from "./contract.js";
-import { currentOrProven, outOfDate } from "./subjects.js";
+import { listTag, listWarning, readList } from "./lists.js";
 
 const FIRST_STEPS = [
   "rustup target add wasm32-unknown-unknown",
@@ -15,10 +15,11 @@ const FIRST_STEPS = [
   `quorate contract call tokens '{"issue":{"amount":100}}'`,
 ];
 
-const noneCard = () =>
+/** @param {import("../ui/dom.js").Child} tag */
+const noneCard = (tag) =>
   card(
     "No contracts yet",
-    reported(),
+    tag,
     h(
       "div.prose",
       null,
@@ -40,8 +41,8 @@ const noneCard = () =>
     ),
   );
 
-/** @param {(import("../sdk/index.js").ContractRecord & { name: string })[]} contracts */
-function listCard(contracts) {
+/** @param {(import("../sdk/index.js").ContractRecord & { name: string })[]} contracts @param {import("../ui/dom.js").Child} tag */
+function listCard(contracts, tag) {
   const rows = contracts.map(({ name, module, deployed, paused }) => ({
     key: name,
     href: to.contract(name),
@@ -53,17 +54,12 @@ function listCard(contracts) {
       contractState(paused),
     ],
   }));
-  return card(
-    "Deployed",
-    verified("Each verified"),
-    table("contracts", ["Name", "SHA-256", "Size", "Deployed in", "State"], rows),
-    h("footer", null, "Each contract above is proven, but a replica could leave one out."),
-  );
+  return card("Deployed", tag, table("contracts", ["Name", "SHA-256", "Size", "Deployed in", "State"], rows));
 }
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */
 export function contractsPage({ live: { ledger }, signal }) {
-  const task = new Task(() => currentOrProven((options) => ledger.contracts(options), signal));
+  const task = new Task(() => readList((options) => ledger.contracts(options), signal));
   const view = () => [
     heading("Contracts", "A contract is code that operators deploy, and that every replica runs.", {
       after: h(
@@ -72,9 +68,9 @@ export function contractsPage({ live: { ledger }, signal }) {
         button("Read again", () => task.run()),
       ),
     }),
-    task.show("the contracts", ({ found, whyNotCurrent }) => [
-      found.guarantee !== "current" && outOfDate(whyNotCurrent),
-      found.contracts.length > 0 ? listCard(found.contracts) : noneCard(),
+    task.show("the contracts", (list) => [
+      listWarning(list),
+      list.found.contracts.length > 0 ? listCard(list.found.contracts, listTag(list)) : noneCard(listTag(list)),
     ]),
   ];
   return { title: "Contracts", section: "Contracts", view };

@@ -2,11 +2,12 @@
 
 import { name, preview } from "../ui/data.js";
 import { h } from "../ui/dom.js";
-import { empty, heading, icon, linkButton, reported, table } from "../ui/parts.js";
+import { empty, heading, icon, linkButton, table } from "../ui/parts.js";
 import { address, to } from "../ui/routes.js";
 import { storedPreview } from "../ui/sealed.js";
 import { Task } from "../ui/task.js";
 import { count, duration, number } from "../ui/words.js";
+import { listTag, listWarning, readList } from "./lists.js";
 import { writeCard } from "./write.js";
 
 /** @typedef {"keys" | "topics" | "leases"} Kind */
@@ -65,29 +66,26 @@ function filter(kind, prefix) {
 export function dataPage({ live, subject, query, signal }) {
   const kind = subject === "topics" || subject === "leases" ? subject : "keys";
   const [prefix, after] = [query.get("prefix"), query.get("after")];
-  const task = new Task(() => live.ledger.page(kind, { prefix, after, limit: PAGE, values: true, signal }));
+  const task = new Task(() =>
+    readList((options) => live.ledger.page(kind, { ...options, prefix, after, limit: PAGE, values: true }), signal),
+  );
   const search = new Task(() => live.findKv());
   const write = writeCard(live, signal);
 
   /** @param {NonNullable<typeof task.value>} page */
-  function list({ items, next, height, gateway }) {
-    const none = next
-      ? "These have all expired. More may follow."
-      : prefix?.length
-        ? [`No ${kind} begin with `, name(prefix), "."]
-        : `The ledger has no ${after ? "further " : ""}${kind}.`;
+  function list(page) {
+    const { items, next, height } = page.found;
+    const none = prefix?.length
+      ? [`No ${kind} begin with `, name(prefix), "."]
+      : `The ledger has no ${after ? "further " : ""}${kind}.`;
     const turning = (after || next) && [
       linkButton(Boolean(after) && address(`data/${kind}`, { prefix }), "First"),
       linkButton(next !== null && address(`data/${kind}`, { prefix, after: next }), "Next", icon("next")),
     ];
     return [
+      listWarning(page),
       items.length > 0 ? table(KINDS[kind].style, KINDS[kind].columns, items.map(row)) : empty(none),
-      h(
-        "footer",
-        null,
-        `As ${live.gatewayName(gateway)} reports it after block ${number(height)}.`,
-        h("div.end", null, turning),
-      ),
+      h("footer", null, `After block ${number(height)}.`, h("div.end", null, turning)),
     ];
   }
 
@@ -108,9 +106,15 @@ export function dataPage({ live, subject, query, signal }) {
     const tabs = Object.entries(KINDS).map(([each, { title }]) =>
       h("a.button", { href: address(`data/${each}`), "aria-current": each === kind && "true" }, title),
     );
-    const header = h("header", null, h("nav.tabs", { "aria-label": "Lists" }, tabs), reported(), filter(kind, prefix));
+    const header = h(
+      "header",
+      null,
+      h("nav.tabs", { "aria-label": "Lists" }, tabs),
+      listTag(task.value),
+      filter(kind, prefix),
+    );
     return [
-      heading("Data", "A list is one replica’s word. Open an item, and this browser proves its current state."),
+      heading("Data", "Members sign each list. Open an item for its proof and its history."),
       h("div.columns.loose", null, h("section.card", null, header, task.show(`the ${kind}`, list)), write()),
     ];
   }

@@ -1,25 +1,14 @@
-// Who runs the ledger and who may use it: members and epochs, which are verified, and the registry, which is reported.
+// Who runs the ledger and who may use it: members, epochs and the registry.
 
 import { hex } from "../sdk/index.js";
 import { wholeHash, wholeKey } from "../ui/data.js";
 import { h } from "../ui/dom.js";
-import {
-  button,
-  card,
-  disclosure,
-  empty,
-  fields,
-  folded,
-  heading,
-  link,
-  reported,
-  table,
-  verified,
-} from "../ui/parts.js";
+import { button, card, disclosure, empty, fields, folded, heading, link, table, verified } from "../ui/parts.js";
 import { to } from "../ui/routes.js";
 import { Task } from "../ui/task.js";
 import { count, list, moment, number, shortKey } from "../ui/words.js";
 import { hearingCard } from "./hearing.js";
+import { listTag, listWarning, readList } from "./lists.js";
 import { proposalsCard } from "./proposals.js";
 import { predecessorCard } from "./reopened.js";
 
@@ -125,12 +114,13 @@ const genesisCard = ({ genesis }) =>
 function registryCard({ ledger }, list, signal) {
   /** @type {Uint8Array | null} */
   let after = null;
-  const task = new Task(() => ledger.access({ list, after, limit: PAGE, signal }));
+  const task = new Task(() => readList((options) => ledger.access({ ...options, list, after, limit: PAGE }), signal));
   /** @param {string} title @param {Uint8Array | null} from */
   const turn = (title, from) => button(title, () => [(after = from), task.run()]);
-  /** @param {NonNullable<typeof task.value>} page */
-  function body(page) {
-    const rows = page[list].slice(0, PAGE).map((each) => {
+  /** @param {NonNullable<typeof task.value>} read */
+  function body(read) {
+    const page = read.found;
+    const rows = page[list].map((each) => {
       const isFrozen = "record" in each && each.record?.frozen;
       return {
         key: hex(each.key),
@@ -148,11 +138,12 @@ function registryCard({ ledger }, list, signal) {
     const turning =
       (after || page.next) && h("div.end", null, after && turn("First", null), page.next && turn("Next", page.next));
     return [
+      listWarning(read),
       rows.length > 0 ? table("pairs", [], rows) : empty(`No ${list} are registered.`),
       h("footer", null, rule, turning),
     ];
   }
-  return () => card(list === "clients" ? "Clients" : "Operators", reported(), task.show(`the ${list}`, body));
+  return () => card(list === "clients" ? "Clients" : "Operators", listTag(task.value), task.show(`the ${list}`, body));
 }
 
 /** @param {import("./frame.js").Visit} visit @returns {import("./frame.js").Page} */

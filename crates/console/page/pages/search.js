@@ -5,7 +5,7 @@ import { readHeaders } from "../live/chain.js";
 import { fromHex, isContractName, parsePublicKey, utf8 } from "../sdk/index.js";
 import { asText, name } from "../ui/data.js";
 import { h } from "../ui/dom.js";
-import { card, empty, heading, notice, reported, table } from "../ui/parts.js";
+import { card, empty, heading, notice, reported, table, verified } from "../ui/parts.js";
 import { address, to, wholeNumber } from "../ui/routes.js";
 import { storedPreview } from "../ui/sealed.js";
 import { Task, causeOf } from "../ui/task.js";
@@ -81,7 +81,7 @@ async function clients({ ledger, text, options }) {
 /** @param {Query} query @returns {Promise<Match[]>} */
 async function contracts({ ledger, text, options }) {
   if (!isContractName(text) || text === ledger.trust.genesis.app) return [];
-  const { applications } = await ledger.access(options);
+  const { applications } = await ledger.applications(options);
   return applications.includes(text) ? [{ kind: "Contract", href: to.contract(text), title: text, isExact: true }] : [];
 }
 
@@ -129,6 +129,7 @@ export function searchPage({ live, query: given, signal }) {
       href,
       cells: [h("span.soft", null, kind), title, h("span.soft", null, detail)],
     }));
+    // Nothing proves that a transaction or a block does not exist.
     const none = empty(
       "The replicas report nothing of this name. ",
       live.hasKv &&
@@ -137,7 +138,9 @@ export function searchPage({ live, query: given, signal }) {
     return [
       failure && notice("warning", "The search is incomplete.", causeOf(failure.reason)),
       (rows.length > 0 || !failure) &&
-        card(rows.length > 0 ? "Matches" : "No matches", reported(), rows.length > 0 ? table("found", [], rows) : none),
+        (rows.length > 0
+          ? card("Matches", verified(), table("found", [], rows))
+          : card("No matches", reported(), none)),
     ];
   }
 

@@ -2,7 +2,7 @@
 
 import { ClientError, ReadDeniedError } from "../sdk/index.js";
 import { h, redraw } from "./dom.js";
-import { button, notice } from "./parts.js";
+import { button, link, notice } from "./parts.js";
 import { sentence } from "./words.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -13,8 +13,14 @@ let reword = (text) => text;
 /** Lets errors name gateways as the user knows them. @param {typeof reword} how */
 export const rewordErrors = (how) => void (reword = how);
 
+/** The SDK's advice to ask for `local` is for programmers. @param {unknown} error */
+export const causeOf = (error) =>
+  reword(
+    sentence(error instanceof Error ? error.message.replace(/; to take one gateway's word[^;]*$/, "") : String(error)),
+  );
+
 /** @param {unknown} error */
-export const causeOf = (error) => reword(sentence(error instanceof Error ? error.message : String(error)));
+export const lacksMembers = (error) => error instanceof ClientError && error.code === "Q0510";
 
 /** The code of an answer that waits for blocks which the replicas still fetch. */
 export const ON_ITS_WAY = "Q0503";
@@ -71,6 +77,14 @@ export class Task {
     if (this.isBusy) return h("p.empty.busy", { role: "status" }, `Reading ${what}…`);
     if (this.error instanceof ReadDeniedError) return forbidden(what, this.error);
     const again = button("Try again", () => this.run());
+    if (lacksMembers(this.error)) {
+      return notice(
+        "fault",
+        `Cannot show ${what}.`,
+        [causeOf(this.error), " ", link("#/", "See which replicas are missing.")],
+        again,
+      );
+    }
     return isOnItsWay(this.error)
       ? notice("hint", `Cannot show ${what} yet.`, STILL_FETCHING, again)
       : notice("fault", `Cannot show ${what}.`, causeOf(this.error), again);

@@ -5,7 +5,6 @@ use super::registry::Registry;
 use crate::application::{Execution, TransactionContext};
 use crate::namespace::Namespace;
 use crate::panics;
-use crate::roles::HeldRoles;
 use quorate_sandbox::{Contracts, Ending, EngineFailure, Fault, Found, Outcome, Standing, State, run_call};
 use quorate_types::contracts::{self, CallContext};
 use quorate_types::roles::NO_CALL_OUTPUT;
@@ -16,8 +15,8 @@ use std::sync::Arc;
 /// The ledger as the contracts of one transaction find it.
 pub(crate) struct Caller<'c> {
     pub(crate) registry: Registry<'c>,
-    /// The roles of the transaction's sender.
-    pub(crate) roles: &'c HeldRoles,
+    /// Whether the sender may call the contract with this name.
+    pub(crate) may_call: &'c dyn Fn(&str) -> bool,
     pub(crate) modules: &'c Modules,
 }
 
@@ -81,9 +80,9 @@ struct Reach<'r, 'b> {
 
 impl Contracts for Reach<'_, '_> {
     fn enter(&mut self, name: &str) -> Result<Found, EngineFailure> {
-        let Caller { registry, roles, modules } = self.caller;
+        let Caller { registry, may_call, modules } = self.caller;
         let Some(record) = registry.contract(name) else { return Ok(Err(contracts::MISSING_OUTPUT)) };
-        if !roles.may_call(name) {
+        if !may_call(name) {
             return Ok(Err(NO_CALL_OUTPUT));
         }
         if record.paused {

@@ -1,8 +1,8 @@
 //! Calls a contract outside any block (W7).
 
-use super::{Caller, Modules, Registry};
+use super::{Caller, Registry};
 use crate::application::{Execution, TransactionContext};
-use crate::config::LedgerConfig;
+use crate::kept::KeptState;
 use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
 use crate::roles::HeldRoles;
@@ -10,16 +10,13 @@ use crate::snapshot::Snapshot;
 use crate::versions::ActiveRules;
 use quorate_types::{LedgerTime, PublicKey, Seq, TransactionId, roles};
 use std::io;
-use std::sync::Arc;
 
-/// All that one sender's call of one contract needs. It holds no lock. See [`crate::State::query`].
+/// All that one sender's call of one contract needs. It holds no lock. See [`KeptState::query`].
 #[derive(Debug)]
 pub struct Query {
     pub(crate) name: String,
-    pub(crate) config: Arc<LedgerConfig>,
-    pub(crate) modules: Arc<Modules>,
     pub(crate) rules: ActiveRules,
-    pub(crate) state: Snapshot,
+    pub(crate) state: KeptState,
     pub(crate) sender: PublicKey,
     pub(crate) roles: HeldRoles,
 }
@@ -44,8 +41,12 @@ impl Query {
     /// # Errors
     /// If the disk or the engine fails: see [`super::is_engine_failure`].
     pub fn run(&self, payload: &[u8], now: LedgerTime) -> io::Result<Answer> {
-        let (Snapshot { height, time, ref tree }, rules) = (self.state.clone(), self.rules.ledger);
-        if !self.roles.may_call(&self.name) {
+        let (KeptState { snapshot, config, modules, is_private, .. }, rules) =
+            (&self.state, self.rules.ledger);
+        let &Snapshot { height, time, ref tree } = snapshot;
+        // A query shows no more than the contract's data does.
+        let may_call = &|name: &str| !is_private || self.roles.may_query(name);
+        if !may_call(&self.name) {
             return Ok(Answer { height, time, execution: Execution::failed(roles::NO_CALL_OUTPUT), fuel: 0 });
         }
         let context = TransactionContext {
@@ -61,8 +62,8 @@ impl Query {
         let block = BlockState::new(&no_leaves, tree);
         let mut state = Namespace::new(&block, &self.name, self.rules);
         let leaf = &|key: &[u8]| block.or_abort(tree.get(key));
-        let registry = Registry { leaf, config: &self.config, time: context.time };
-        let caller = Caller { registry, roles: &self.roles, modules: &self.modules };
+        let registry = Registry { leaf, config, time: context.time };
+        let caller = Caller { registry, may_call, modules };
         let fuel = rules.contracts.map_or(0, |rules| rules.max_fuel);
         let (execution, fuel) = caller.call((&self.name, &context), (payload, fuel), &mut state);
         block.into_changes().map(|_| Answer { height, time, execution, fuel })

@@ -23,6 +23,11 @@ impl State {
         self.limited_rights(key, app).is_none_or(|rights| rights.may_call())
     }
 
+    /// W7: whether the roles of the client that has `key` allow it to query `contract`.
+    pub fn may_query(&self, key: &PublicKey, contract: &str) -> bool {
+        self.held_roles(key).may_query(contract)
+    }
+
     /// The present roles of the client that has `key`, which outlast this state.
     pub(crate) fn held_roles(&self, key: &PublicKey) -> HeldRoles {
         self.roles.held(self.leaves(), key)

@@ -16,8 +16,9 @@ use quorate_crypto::public_key_to_text;
 use quorate_ledger::State as LedgerState;
 use quorate_proof::genesis_file::time_text;
 use quorate_system::wall_ms;
+use quorate_types::state::{KV_ENTRY, KV_LEASE, KV_TOPIC, split_namespace};
 use quorate_types::text_file::escaped_json;
-use quorate_types::{KeyRecord, LedgerTime, OperatorRecord, PublicKey, StateKey};
+use quorate_types::{KeyRecord, LedgerTime, OperatorRecord, PublicKey, StateKey, operation};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -214,6 +215,18 @@ pub(crate) fn state_key(key: &[u8]) -> Value {
     } else {
         json!({ "state": cut(&hex::encode(key)) })
     }
+}
+
+/// Describes the lists of the state keys that begin with `prefixes`.
+pub(crate) fn prefixes<'a>(prefixes: impl Iterator<Item = &'a [u8]>) -> Value {
+    let describe = |prefix| match split_namespace(prefix) {
+        Some((operation::APP, [KV_ENTRY, name @ ..])) => json!({ "keys": text(name) }),
+        Some((operation::APP, [KV_TOPIC, name @ ..])) => json!({ "topics": text(name) }),
+        Some((operation::APP, [KV_LEASE, name @ ..])) => json!({ "leases": text(name) }),
+        Some((app, name)) if !app.is_empty() => json!({ "app": cut(app), "keys": text(name) }),
+        _ => json!({ "state": cut(&hex::encode(prefix)) }),
+    };
+    <[Value; 1]>::try_from(Vec::from_iter(prefixes.map(describe))).map_or_else(Value::from, |[only]| only)
 }
 
 /// Formats `bytes` as text if they are UTF-8, and as `0x` with hex digits if they are not.

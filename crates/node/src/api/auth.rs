@@ -105,6 +105,10 @@ impl Reader {
         !is_private(&state) || self.0.token.get().is_some_and(|(key, _)| state.reads_everything(key))
     }
 
+    pub(crate) fn has_token(&self) -> bool {
+        self.0.header.is_some()
+    }
+
     /// The caller's key, which must be registered. This needs a token even if the ledger is not private.
     pub(crate) fn key(&self) -> Result<PublicKey, Denied> {
         if let Some((key, _)) = self.0.token.get() {

@@ -17,7 +17,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Mutex as Queue, Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex as Queue, MutexGuard, Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
 /// The budget is divided by the size of the answers, so that small ones never wait behind large
@@ -59,6 +59,7 @@ pub(crate) struct Account {
     /// Only the first answer in these lines joins the line of the share. So connections take turns.
     lines: [Queue<()>; SHARES.len()],
     reads: Arc<Semaphore>,
+    places: Queue<()>,
     close: Notify,
     lane: OnceLock<ClientLane>,
 }
@@ -136,6 +137,7 @@ impl Account {
             budget,
             lines: Default::default(),
             reads,
+            places: Queue::default(),
             close: Notify::new(),
             lane: OnceLock::new(),
         })
@@ -185,6 +187,11 @@ impl Call {
             return None;
         }
         self.account.reads.clone().acquire_owned().await.ok()
+    }
+
+    /// Only one call of a connection at a time may wait for a place for its pages. So connections take turns.
+    pub(crate) async fn first_for_a_place(&self) -> MutexGuard<'_, ()> {
+        self.account.places.lock().await
     }
 
     /// Since when this call has waited for its next answer.

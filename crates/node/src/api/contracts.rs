@@ -1,7 +1,7 @@
 //! Answers queries of contracts (W7).
 
 use crate::api::access_log;
-use crate::api::auth::Reader;
+use crate::api::auth::{Reader, is_private};
 use crate::api::errors::{Reason, refuse};
 use crate::api::service::Service;
 use crate::pipeline::channel::lock;
@@ -24,12 +24,14 @@ const MAX_QUERIES: usize = 256;
 const MAX_QUERIES_EACH: usize = 64;
 /// How many of those places are only for keys that have none yet.
 const KEPT_FREE: usize = 64;
+/// Stands for all callers without a token.
+const NOBODY: PublicKey = PublicKey([0; 32]);
 
 #[derive(Default)]
 pub(crate) struct Queries {
     entitled: Line,
-    /// The queries of keys that may not call their contract. They run no code, unless the block that they
-    /// wait for brings the right.
+    /// The queries of callers whose roles do not name their contract. On a private ledger they run no code, unless
+    /// the block that they wait for brings the right.
     others: Line,
 }
 
@@ -71,6 +73,19 @@ impl Line {
     }
 }
 
+/// A query's place in its line.
+pub(super) struct Place<'a> {
+    sender: PublicKey,
+    line: &'a Line,
+    queue: Arc<Turn<()>>,
+}
+
+impl Place<'_> {
+    pub(super) async fn turn(&self) -> [OwnedMutexGuard<()>; 2] {
+        self.line.turn(self.queue.clone()).await
+    }
+}
+
 impl Service {
     pub(crate) async fn query_contract(
         &self,
@@ -86,20 +101,42 @@ impl Service {
         reader: &Reader,
         asked: v1::QueryContractRequest,
     ) -> Result<(v1::ContractAnswer, Arc<Turn<()>>), Status> {
-        let sender = reader.key()?;
-        check_name(&asked.name)
+        let place = self.query_place(reader, None, &asked.name, &asked.payload)?;
+        self.reach((asked.at_least, 0), BLOCK_WAIT).await?;
+        let sender = place.sender;
+        let answer = self.on_thread(place.turn().await, move |service| service.run_query(sender, &asked));
+        Ok((answer.await?, place.queue))
+    }
+
+    /// Admits a query. Its sender is `claimed`, or else the key of the caller's token. Everybody may read all data of
+    /// a ledger that is not private, so there a caller needs no token, and may ask in any sender's name.
+    pub(super) fn query_place(
+        &self,
+        reader: &Reader,
+        claimed: Option<PublicKey>,
+        contract: &str,
+        payload: &[u8],
+    ) -> Result<Place<'_>, Status> {
+        let is_private = is_private(&self.shared.state.read());
+        // A bad token must not silently give the answer for another sender.
+        let needs_key = is_private || (claimed.is_none() && reader.has_token());
+        let key = if needs_key { Some(reader.key()?) } else { reader.key().ok() };
+        let sender = claimed.or(key).unwrap_or(NOBODY);
+        if is_private && key != Some(sender) {
+            return Err(refuse(Reason::BadRequest, "the call's sender must be the key of the access token"));
+        }
+        check_name(contract)
             .map_err(|why| refuse(Reason::NoContract, format!("there is no such contract: {why}")))?;
-        access_log::reads(|| json!({ "contract": asked.name }));
+        access_log::reads(|| json!({ "contract": contract }));
         let most = self.shared.trust.genesis().parameters.max_transaction_bytes as usize;
-        if asked.payload.len() > most {
+        if payload.len() > most {
             return Err(refuse(Reason::BadRequest, format!("a payload may have at most {most} bytes")));
         }
-        let line = self.reading.queries.line(self.shared.state.read().may_call(&sender, &asked.name));
-        let place = line.place(sender)?;
-        self.reach((asked.at_least, 0), BLOCK_WAIT).await?;
-        let turn = line.turn(place).await;
-        let place = OwnedMutexGuard::mutex(&turn[0]).clone();
-        Ok((self.on_thread(turn, move |service| service.run_query(sender, &asked)).await?, place))
+        let line = self
+            .reading
+            .queries
+            .line(key.is_some_and(|key| self.shared.state.read().may_query(&key, contract)));
+        Ok(Place { sender, line, queue: line.place(key.unwrap_or(NOBODY))? })
     }
 
     fn run_query(
@@ -108,8 +145,8 @@ impl Service {
         asked: &v1::QueryContractRequest,
     ) -> Result<v1::ContractAnswer, Status> {
         self.check_readable()?;
-        let query = self.shared.state.read().query(&asked.name, sender);
-        let query = query.ok_or_else(|| {
+        let state = self.shared.state.read().keep();
+        let query = self.or_stop(state.query(&asked.name, sender))?.ok_or_else(|| {
             refuse(Reason::NoContract, format!("the ledger has no contract {}", asked.name))
         })?;
         let Answer { height, time, execution, fuel, .. } =

@@ -1,7 +1,6 @@
 //! Answers `ReadList`: pages of keys, topics and leases that all come from one state.
 
 pub(super) mod apps;
-pub(super) mod held;
 
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
@@ -9,15 +8,14 @@ use crate::api::errors::{Reason, refuse};
 use crate::api::expiring::{expiring, may_lack};
 use crate::api::reads::{add_keys, add_topics, max_entries};
 use crate::api::service::Service;
-use crate::pipeline::channel::lock;
+use crate::pipeline::pages::asking::Read;
 use quorate_api::v1;
 use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::KvScan;
 use quorate_ledger::Snapshot;
-use quorate_types::{Lease, LedgerTime, StateKey};
+use quorate_types::{Lease, LedgerTime, Seq, StateKey};
 use serde_json::{Value, json};
 use std::io;
-use std::time::Instant;
 use tonic::Status;
 
 /// How many leases the node examines for one page, including those that have ended.
@@ -43,23 +41,25 @@ impl Service {
 
     /// Reads one page without a proof. This is a slow read.
     fn list_page(&self, list: &List, height: u64, asked_ms: u64) -> Result<v1::ListPage, Status> {
-        let (newest, response) = self.begin_read()?;
-        let response = v1::ReadLocalResponse { asked_ms, ..response };
-        let (states, may_hold) = (&self.reading.held_states, !matches!(list, List::Expiring(_)));
-        let held = if may_hold { lock(states).get(height, Instant::now()) } else { None };
-        // An error in an old state must not stop the node. If the disk is broken, reading the
-        // newest state will show that.
-        if let Some(Ok(found)) = held.map(|state| page(&state, list, response.clone())) {
-            if !goes_on(&found) {
-                lock(states).release(height);
-            }
-            return Ok(found);
-        }
-        let found = self.or_stop(page(&newest, list, response))?;
-        if may_hold && height == 0 && goes_on(&found) {
-            held::hold(states, newest);
-        }
+        let may_keep = !matches!(list, List::Expiring(_));
+        let (mut read, state, response) = self.begin_list(if may_keep { height } else { 0 }, asked_ms)?;
+        let found = self.read_from(state.height, page(&state, list, response))?;
+        read.goes_on = may_keep && goes_on(&found);
         Ok(found)
+    }
+
+    /// Takes the state at `height` if it is kept, and otherwise the newest. Also returns an answer without entries.
+    fn begin_list(
+        &self,
+        height: u64,
+        asked_ms: u64,
+    ) -> Result<(Read, Snapshot, v1::ReadLocalResponse), Status> {
+        let (_, response) = self.begin_read()?;
+        let height =
+            Some(Seq::new(height)).filter(|height| *height > Seq::ZERO && self.kept_state(*height).is_ok());
+        let read = Read::local(&self.shared, height);
+        let state = self.kept_state(read.anchor)?.snapshot;
+        Ok((read, state, v1::ReadLocalResponse { asked_ms, ..response }))
     }
 }
 

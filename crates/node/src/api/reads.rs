@@ -9,7 +9,6 @@ use crate::api::status::QUARANTINED;
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query, TopicList, TopicPage, TopicRead};
 use quorate_ledger::Snapshot;
-use quorate_pbft::Phase;
 use quorate_types::operation::StoredValue;
 use quorate_types::{PublicKey, Seq, SessionId, SessionLeaf, StateKey, limits};
 use serde_json::{Value, json};
@@ -136,16 +135,11 @@ impl Service {
     /// Fails if this replica's state is unfit for reads: the replica has halted or is replacing a
     /// damaged state.
     pub(crate) fn check_readable(&self) -> Result<(), Status> {
-        if self.shared.status().phase == Phase::Halted {
-            return Err(refuse(Reason::Halted, QUARANTINED));
+        match self.shared.why_unreadable() {
+            None => Ok(()),
+            Some(Reason::Halted) => Err(refuse(Reason::Halted, QUARANTINED)),
+            Some(reason) => Err(refuse(reason, "this replica is replacing a damaged state: ask another one")),
         }
-        if self.shared.state.read().height() < self.shared.given_up {
-            return Err(refuse(
-                Reason::Repairing,
-                "this replica is replacing a damaged state: ask another one",
-            ));
-        }
-        Ok(())
     }
 }
 

@@ -16,7 +16,6 @@ use crate::pipeline::shared::{Closed, Shared};
 use crate::pipeline::verify::VerifyQueue;
 use quorate_api::v1;
 use quorate_api::v1::ledger_server::Ledger;
-use quorate_crypto::Ed25519Signer;
 use quorate_storage::state::is_damage;
 use quorate_storage::{BlockStore, Index, RealDisk};
 use std::sync::Arc;
@@ -35,8 +34,6 @@ pub(crate) struct Service {
     /// Signs two statements that clients ask for: READY (this node follows the ledger) and
     /// READ-MARK (the height of its last executed block).
     pub(crate) readiness: Arc<Readiness>,
-    /// Signs answers (X8).
-    pub(crate) transport: Arc<Ed25519Signer>,
     /// Limits the number of block subscriptions. Each subscription holds one permit.
     pub(crate) subscriptions: Arc<Semaphore>,
     pub(crate) reading: Arc<Reading>,
@@ -272,6 +269,10 @@ impl Ledger for Service {
         request: Request<v1::GetContractCallsRequest>,
     ) -> Result<Response<v1::ContractCalls>, Status> {
         Ok(Response::new(self.shared.metrics.contracts.calls_of(&request.get_ref().name)))
+    }
+
+    async fn read_pages(&self, request: Request<v1::PagesRequest>) -> Result<Response<v1::Pages>, Status> {
+        Self::read_pages(self, &reader_of(&request), request.into_inner()).await.map(Response::new)
     }
 
     async fn read_signed(

@@ -1,7 +1,9 @@
-//! Answers `ReadSigned`: pages of lists and queries of contracts, signed with the transport key (X8).
+//! Answers `ReadSigned`: pages of lists and queries of contracts, signed with the transport key.
 //!
 //! The client compares the answers of several members byte for byte. So an answer holds only what follows
 //! from the question and the state.
+
+// Until 0.6: only the SDKs of release 0.4 make this call.
 
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
@@ -18,7 +20,7 @@ use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::{KvScan, Query, TopicRead};
 use quorate_crypto::{Signer, sha256};
 use quorate_ledger::Snapshot;
-use quorate_proof::SignedAnswer;
+use quorate_types::layout::Writer;
 use quorate_types::{Digest, Seq};
 use std::io;
 use tonic::Status;
@@ -125,13 +127,19 @@ impl Service {
     fn sign(&self, question: &Digest, height: Seq, answer: &v1::Answer) -> v1::SignedAnswer {
         let (trust, answer) = (&self.shared.trust, answer.encode_to_vec());
         let epoch = trust.members().epoch();
-        let bytes = SignedAnswer::signed_bytes(&trust.ledger(), epoch, height, question, &sha256(&answer));
+        let mut bytes = Writer::tagged("quorate/answer/v1");
+        bytes
+            .fixed(&trust.ledger().0)
+            .u64(epoch.get())
+            .u64(height.get())
+            .fixed(&question.0)
+            .fixed(&sha256(&answer).0);
         v1::SignedAnswer {
             answer,
             member: self.shared.me.get().into(),
             epoch: epoch.get(),
             height: height.get(),
-            signature: self.transport.sign(&bytes).0.to_vec(),
+            signature: self.shared.transport.sign(&bytes.finish()).0.to_vec(),
         }
     }
 }

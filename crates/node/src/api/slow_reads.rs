@@ -6,7 +6,7 @@ use crate::api::budget::{Call, Line};
 use crate::api::contracts::Queries;
 use crate::api::errors;
 use crate::api::http::json::expiry_tables::ExpiryTables;
-use crate::api::lists::held::HeldStates;
+use crate::api::pages::Places;
 use crate::api::receipts::Receipts;
 use crate::api::service::Service;
 use quorate_storage::blocks::ProvenHeader;
@@ -25,7 +25,7 @@ pub(crate) struct Reading {
     pub(super) queries: Queries,
     pub(super) receipts: Mutex<Receipts>,
     pub(super) expiry_tables: Arc<ExpiryTables>,
-    pub(super) held_states: Arc<Mutex<HeldStates>>,
+    pub(super) places: Places,
     /// The header with which a state was last proven.
     pub(super) last_proven: Mutex<Option<ProvenHeader>>,
 }
@@ -39,7 +39,7 @@ impl Default for Reading {
             queries: Queries::default(),
             receipts: Mutex::default(),
             expiry_tables: Arc::default(),
-            held_states: Arc::default(),
+            places: Places::default(),
             last_proven: Mutex::default(),
         }
     }

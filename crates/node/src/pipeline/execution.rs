@@ -47,6 +47,7 @@ pub(crate) fn run(
             ExecutionInput::Execute { seq, batch } => {
                 let block = execute(&mut machine, shared, seq, batch);
                 corruption.strike(&mut machine);
+                shared.pages.kept.executed(&shared.state);
                 store(shared, &block);
                 shared.or_stop(state_store.index().add_block(&block));
                 post(core, CoreInput::Event(Event::Executed(block)));

@@ -4,6 +4,7 @@ use crate::pipeline::channel::{Sender, post};
 use crate::pipeline::clock_guard;
 use crate::pipeline::dispatch::PeerLinks;
 use crate::pipeline::inputs::{CoreInput, Unverified};
+use crate::pipeline::rules;
 use crate::pipeline::shared::Shared;
 use crate::pipeline::verify::VerifyQueue;
 use quorate_codec::{Caps, decode_message};
@@ -52,6 +53,7 @@ pub(crate) async fn run(
                 shared.peer_faults.connected(peer);
                 shared.history.connected(peer);
                 shared.marks.connected(peer);
+                shared.pages.peers.connected(peer, rules::signs_pages(&version));
                 shared.voters.connected(peer);
                 primary = shared.is_standby().then_some(peer);
                 tell_clock(primary);
@@ -66,6 +68,7 @@ pub(crate) async fn run(
                 }
                 shared.history.disconnected(peer);
                 shared.marks.disconnected(peer);
+                shared.pages.peers.disconnected(peer);
                 shared.voters.disconnected(peer);
                 primary = None;
                 post(core, CoreInput::Event(Event::PeerDown(peer)));
@@ -108,6 +111,7 @@ pub(crate) async fn run(
             }
             NetworkEvent::Frame { peer, ref bytes, .. } if shared.history.receive(peer, bytes) => {}
             NetworkEvent::Frame { peer, ref bytes, .. } if shared.marks.receive(peer, bytes) => {}
+            NetworkEvent::Frame { peer, ref bytes, .. } if shared.pages.receive(peer, bytes) => {}
             NetworkEvent::Frame { peer, ref bytes, .. } if shared.voters.receive(peer, bytes) => {}
             NetworkEvent::Frame { ref bytes, .. } if shared.clock.receive(bytes) => {}
             NetworkEvent::Frame { peer, bytes, permit: _permit, .. } => match decode_message(&bytes, &caps) {

@@ -11,7 +11,12 @@ use std::sync::Arc;
 /// The oldest release beside which this one works, as major and minor number.
 const OLDEST_PEER: (u32, u32) = (0, 4);
 // Until 0.6: release 0.4 exchanges these kinds of frames only with peers that name them.
-const FEATURES: &str = "+marks+clock+votes+entries+history";
+const FEATURES: &str = "+marks+clock+votes+entries+history+pages";
+
+// Until 0.6: release 0.4 would take a request for a page for a malformed frame.
+pub(crate) fn signs_pages(version: &str) -> bool {
+    version.split(['+', ' ']).any(|feature| feature == "pages")
+}
 
 /// The newest versions of the rules that this program knows.
 pub(crate) fn known(application: &str) -> Versions {

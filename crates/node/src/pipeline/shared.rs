@@ -10,11 +10,13 @@ use crate::pipeline::clock_guard::ClockGuard;
 use crate::pipeline::history::History;
 use crate::pipeline::inherited::Inherited;
 use crate::pipeline::marks::Marks;
+use crate::pipeline::pages::Pages;
 use crate::pipeline::pair::ClockAlarm;
 use crate::pipeline::peer_faults::PeerFaults;
 use crate::pipeline::signer::VoteSigner;
 use crate::pipeline::voters::Voters;
-use quorate_api::v1;
+use quorate_api::{Reason, v1};
+use quorate_crypto::Ed25519Signer;
 use quorate_engine::Answer;
 use quorate_ledger::SharedState;
 use quorate_pbft::{Phase, ReplicaStatus, TwoResults};
@@ -108,6 +110,7 @@ pub(crate) struct SharedParts {
     pub(crate) transfer: TransferFile<RealDisk>,
     pub(crate) published: Published,
     pub(crate) signer: Arc<VoteSigner>,
+    pub(crate) transport: Ed25519Signer,
 }
 
 /// The data that the threads of a node share during one *run*. A run lasts until the epoch ends,
@@ -149,6 +152,9 @@ pub(crate) struct Shared {
     /// Whether the data directory is sealed, so that the node only serves as an archive (O1).
     pub(crate) is_sealed: bool,
     pub(crate) marks: Marks,
+    pub(crate) pages: Pages,
+    /// Signs pages (X8).
+    pub(crate) transport: Ed25519Signer,
     /// Notified when the host must know that its state is current.
     pub(crate) must_catch_up: Notify,
     pub(crate) voters: Voters,
@@ -218,6 +224,8 @@ impl Shared {
             ignored_certificates: Mutex::default(),
             history: History::default(),
             marks: Marks::default(),
+            pages: Pages::default(),
+            transport: parts.transport,
             must_catch_up: Notify::new(),
             signer: parts.signer,
             clock,
@@ -342,6 +350,22 @@ impl Shared {
     /// Returns a receiver that tracks the height of the highest block whose certificate is stored.
     pub(crate) fn proven(&self) -> watch::Receiver<Seq> {
         self.proven.subscribe()
+    }
+
+    /// Resolves once the block at `height` is executed and certified.
+    pub(crate) async fn until_certified(&self, height: Seq) {
+        let mut proven = self.proven();
+        while *proven.borrow_and_update() < height || self.state.read().height() < height {
+            _ = proven.changed().await;
+        }
+    }
+
+    /// Why this replica's state is unfit for reads, if it has halted or is replacing a damaged state.
+    pub(crate) fn why_unreadable(&self) -> Option<Reason> {
+        if self.status().phase == Phase::Halted {
+            return Some(Reason::Halted);
+        }
+        (self.state.read().height() < self.given_up).then_some(Reason::Repairing)
     }
 
     /// Records that the certificate of the block at `height` has been stored.

@@ -118,6 +118,7 @@ pub(crate) fn start(
         transfer,
         published: Published::first(host.status()),
         signer,
+        transport: member.transport,
     }));
     // The queue of the core thread needs no limit of its own. The number of inputs is already
     // bounded by the verify queue, the window of slots and the number of waiting clients.

@@ -132,16 +132,14 @@ fn x1_marks_of_two_epochs_make_no_quorum() {
 }
 
 #[test]
-fn x8_answers_of_two_epochs_make_no_agreement() {
-    use crate::agreement::tests::{agreement, signed};
-    let (mut trust, mut agreement, answer) = (trust(), agreement(), Digest([1; 32]));
-    assert!(agreement.add(&trust, &signed(&trust, 0, 1, 5, answer)));
+fn x8_signatures_of_an_earlier_epoch_do_not_count() {
+    use crate::page::tests::{ANCHOR, page, vote};
+    let mut trust = trust();
+    let earlier = [2, 3].map(|id| vote(&trust, id));
     trust.follow(&handover(&trust.clone(), 0)).expect("the handover must prove the next members");
-    assert!(!agreement.add(&trust, &signed(&trust, 0, 2, 5, answer)));
-    for (id, is_agreed) in [(2, false), (3, true)] {
-        assert!(agreement.add(&trust, &signed(&trust, 1, id, 5, answer)));
-        assert_eq!(agreement.is_agreed(&trust, &answer), is_agreed);
-    }
+    let is_agreed = |votes: &[_]| page().is_agreed(&trust, (&ANCHOR, b"?"), votes);
+    assert!(!is_agreed(&earlier) && !is_agreed(&[earlier[0], vote(&trust, 3)]));
+    assert!(is_agreed(&[vote(&trust, 2), vote(&trust, 3)]));
 }
 
 #[test]

@@ -139,6 +139,7 @@ impl From<ClientError> for Problem {
             ErrorCode::WrongLedger => Self::new(StatusCode::SERVICE_UNAVAILABLE, code, detail)
                 .fix("after a reopening, restart the proxy with the new genesis"),
             ErrorCode::NotFound => Self::new(StatusCode::NOT_FOUND, code, detail),
+            ErrorCode::StateGone => Self::new(StatusCode::GONE, code, detail),
             ErrorCode::Pruned => {
                 let mut problem = Self::new(StatusCode::GONE, code, detail)
                     .fix("begin later, or give the proxy a gateway that keeps all blocks");
@@ -157,7 +158,6 @@ impl From<Error> for Problem {
         let code = error.code();
         match error {
             Error::Client(error) => error.into(),
-            Error::NoAgreement(lack) => unavailable(code, lack.why()).titled(lack.what()).fix(lack.fix()),
             Error::SessionsBlocked(_) => unavailable(code, error.to_string())
                 .fix("submit what you sign, or sign with a shorter `valid_for_ms`"),
             other => unavailable(code, other.to_string()),

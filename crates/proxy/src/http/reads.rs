@@ -1,18 +1,13 @@
-//! `get`, `list` and `query`.
+//! `get` and `query`.
 
 use super::Service;
 use super::body::{Json, Text};
-use super::bytes::{join, needed, split};
+use super::bytes::{needed, split};
 use super::problem::Problem;
 use axum::extract::State;
 use axum::http::StatusCode;
 use quorate_api::json::revision;
-use quorate_client::v1::question::What;
-use quorate_client::v1::read_list_request::AppScan;
-use quorate_client::v1::read_local_request::{KvScan, TopicRead};
-use quorate_client::{
-    AgreedAnswer, ClientError, Error, ErrorCode, PublicKey, StateKey, StateProof, public_key_to_text, v1,
-};
+use quorate_client::{ClientError, ErrorCode, QueryAnswer, StateKey, StateProof};
 use quorate_types::{Epoch, coord, limits, operation};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -77,7 +72,7 @@ pub(super) async fn get(State(service): State<Service>, body: Text) -> Result<Js
                 _ => client.read_current(&keys).await?,
             }
         }
-        read => read.map_err(|error| unread(&service, error.into()))?,
+        read => read.map_err(|error| unread(&service, error))?,
     };
     let stored = read.kv(0).filter(|_| app.is_none());
     let revision = stored.as_ref().map(|stored| revision(stored.height, stored.index));
@@ -93,7 +88,7 @@ pub(super) async fn get(State(service): State<Service>, body: Text) -> Result<Js
     Ok(Json(Reading { found, value, value_hex, revision, expires_ms, height, proof, ..absent }))
 }
 
-fn check_leaf(service: &Service, app: &str, name: &[u8]) -> Result<(), Problem> {
+pub(super) fn check_leaf(service: &Service, app: &str, name: &[u8]) -> Result<(), Problem> {
     coord::check_leaf(&service.0.client.trust().genesis().app, app, name)
         .map_err(|why| Problem::input(why.to_string()))
 }
@@ -106,133 +101,6 @@ pub(super) fn other_than_kv(app: Option<String>) -> Result<Option<String>, Probl
     Ok(app.filter(|app| app != operation::APP))
 }
 
-/// Give `prefix` for keys, or `topic` for the entries of a topic.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ListRequest {
-    /// List the keys that begin with this. The default is all keys.
-    prefix: Option<String>,
-    prefix_hex: Option<String>,
-    /// The contract or application that has the keys. The default is `kv`.
-    app: Option<String>,
-    topic: Option<String>,
-    topic_hex: Option<String>,
-    /// The `next` of the previous page: a key, or the index of an entry.
-    after: Option<String>,
-    after_hex: Option<String>,
-    /// The most entries to return, from 1 to 1,000. The default is 1,000.
-    limit: Option<u32>,
-}
-
-/// One page of a list. Two pages may come from different blocks.
-#[derive(Serialize, ToSchema)]
-pub(super) struct Page {
-    entries: Vec<Entry>,
-    /// Whether more entries may follow, even if this page is short or empty.
-    more: bool,
-    /// With `more`: the `after` of the next page.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_hex: Option<String>,
-    /// The page comes from this block or a later one.
-    height: u64,
-    /// `agreed`: f + 1 members have signed the page, and it includes every write that was acknowledged before
-    /// the request.
-    guarantee: &'static str,
-}
-
-/// A key with its value, or an entry of a topic with its author.
-#[derive(Default, Serialize, ToSchema)]
-pub(super) struct Entry {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_hex: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value_hex: Option<String>,
-    /// In `kv`: the block and the index of the transaction that set the value.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    revision: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    expires_ms: Option<u64>,
-    /// The entry's place in its topic.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    index: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    entry: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    entry_hex: Option<String>,
-    /// The transaction that appended the entry, its block, and its sender's key.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    txid: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    height: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    sender: Option<String>,
-}
-
-impl From<v1::KvEntry> for Entry {
-    fn from(v1::KvEntry { key, value, height, index, expires_ms }: v1::KvEntry) -> Self {
-        let ((key, key_hex), (value, value_hex)) = (split(key), split(value));
-        let revision = (height > 0).then(|| revision(height, index));
-        Self { key, key_hex, value, value_hex, revision, expires_ms, ..Self::default() }
-    }
-}
-
-impl From<v1::TopicEntry> for Entry {
-    fn from(v1::TopicEntry { index, entry, txid, height, sender }: v1::TopicEntry) -> Self {
-        let ((entry, entry_hex), txid) = (split(entry), Some(hex::encode(txid)));
-        let sender = sender.try_into().ok().map(|key| public_key_to_text(&PublicKey(key)));
-        Self { index: Some(index), entry, entry_hex, txid, height: Some(height), sender, ..Self::default() }
-    }
-}
-
-/// Reads one page of keys, or of a topic's entries
-#[utoipa::path(post, path = "/list", request_body = ListRequest, responses(
-    (status = 200, description = "The page", body = Page),
-    (status = 410, description = "The members have pruned the block with the first entry"),
-))]
-pub(super) async fn list(State(service): State<Service>, body: Text) -> Result<Json<Page>, Problem> {
-    let ListRequest { prefix, prefix_hex, app, topic, topic_hex, after, after_hex, limit } = body.parse()?;
-    let (prefix, topic) = (join("prefix", prefix, prefix_hex)?, join("topic", topic, topic_hex)?);
-    let after = join("after", after, after_hex)?;
-    if limit.is_some_and(|limit| !(1..=limits::MAX_LIST_ENTRIES).contains(&(limit as usize))) {
-        return Err(Problem::input(format!("`limit` must be from 1 to {}", limits::MAX_LIST_ENTRIES)));
-    }
-    let limit = limit.unwrap_or(0);
-    let what = match (topic, prefix, other_than_kv(app)?) {
-        (None, prefix, None) => {
-            What::Keys(KvScan { prefix: prefix.unwrap_or_default(), after, limit, without_values: false })
-        }
-        (None, prefix, Some(app)) => {
-            let prefix = prefix.unwrap_or_default();
-            check_leaf(&service, &app, &prefix)?;
-            What::App(AppScan { app, prefix, after, limit })
-        }
-        (Some(topic), None, None) => {
-            let next = |after: Vec<u8>| String::from_utf8(after).ok()?.parse::<u64>().ok()?.checked_add(1);
-            let from = after.filter(|after| !after.is_empty()).map_or(Some(0), next);
-            let from =
-                from.ok_or_else(|| Problem::input("for a topic, `after` is an index, such as \"41\""))?;
-            What::TopicEntries(TopicRead { topic, from, limit })
-        }
-        _ => return Err(Problem::input("`topic` goes with neither `prefix` nor `app`")),
-    };
-    let read = async {
-        let mut pager = service.0.client.agreed_pager().await?;
-        Ok((pager.page(what).await?, pager.height()))
-    };
-    let (v1::Answer { entries, topic_entries, more, next, .. }, height) = in_turn(&service, read).await?;
-    let next = topic_entries.last().map_or(next, |last| last.index.to_string().into_bytes());
-    let (next, next_hex) = split(more.then_some(next));
-    let entries =
-        entries.into_iter().map(Entry::from).chain(topic_entries.into_iter().map(Entry::from)).collect();
-    Ok(Json(Page { entries, more, next, next_hex, height, guarantee: "agreed" }))
-}
-
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct QueryRequest {
@@ -241,6 +109,8 @@ pub(super) struct QueryRequest {
     /// If the request is JSON, write that into the string.
     request: Option<String>,
     request_hex: Option<String>,
+    /// With `local`, the proxy takes one gateway's word. That needs no quorum, but may be old or false.
+    consistency: Option<String>,
 }
 
 /// What a call would do.
@@ -256,11 +126,14 @@ pub(super) struct Answer {
     /// The error code of the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     code: Option<&'static str>,
-    /// The call has seen this block or a later one.
+    /// The block whose state the call has seen.
     height: u64,
     /// `agreed`: f + 1 members have signed the answer, and it includes every write that was acknowledged
-    /// before the request.
+    /// before the request. Otherwise `local`.
     guarantee: &'static str,
+    /// Only with `local`: `*`, since nothing is proven.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unproven: Option<Vec<&'static str>>,
 }
 
 /// Runs a call of a contract, and discards its writes
@@ -269,22 +142,47 @@ pub(super) struct Answer {
     (status = 404, description = "The members agree that there is no such contract"),
 ))]
 pub(super) async fn query(State(service): State<Service>, body: Text) -> Result<Json<Answer>, Problem> {
-    let QueryRequest { app, request, request_hex } = body.parse()?;
+    let QueryRequest { app, request, request_hex, consistency } = body.parse()?;
     let (contract, request) = (service.0.client.contract(&app), needed("request", request, request_hex)?);
-    let AgreedAnswer { height, failure, output, .. } =
-        in_turn(&service, contract.agreed_query(request)).await?;
+    let is_local = is_local(consistency.as_deref())?;
+    let read = async {
+        if is_local { contract.query_local(0, request).await } else { contract.query(request).await }
+    };
+    let QueryAnswer { height, failure, output, .. } = in_turn(&service, read).await?;
     let ((output, output_hex), code) = (split(output), failure.map(|reason| ErrorCode::from(reason).code()));
-    Ok(Json(Answer { ok: failure.is_none(), output, output_hex, code, height, guarantee: "agreed" }))
+    let (guarantee, unproven) = (if is_local { "local" } else { "agreed" }, unproven(is_local));
+    Ok(Json(Answer { ok: failure.is_none(), output, output_hex, code, height, guarantee, unproven }))
 }
 
-async fn in_turn<T>(service: &Service, read: impl Future<Output = Result<T, Error>>) -> Result<T, Problem> {
+/// Checks the field `consistency`.
+pub(super) fn is_local(consistency: Option<&str>) -> Result<bool, Problem> {
+    match consistency {
+        None | Some("agreed" | "current") => Ok(false),
+        Some("local") => Ok(true),
+        Some(_) => Err(Problem::input("`consistency` must be `local`, or absent")),
+    }
+}
+
+pub(super) fn unproven(is_local: bool) -> Option<Vec<&'static str>> {
+    is_local.then(|| vec!["*"])
+}
+
+/// Runs a list or a query.
+pub(super) async fn in_turn<T>(
+    service: &Service,
+    read: impl Future<Output = Result<T, ClientError>>,
+) -> Result<T, Problem> {
     let turn = tokio::time::timeout(TURN_LIMIT, service.0.agreeing.acquire()).await;
     let _turn = turn.map_err(|_| Problem::busy("too many lists and queries are under way"))?;
-    read.await.map_err(|error| unread(service, error))
+    read.await.map_err(|error| match error.code() {
+        ErrorCode::TooOld if service.0.judge.other_ledger().is_none() => Problem::from(error)
+            .fix(r#"send the same request again; to take one gateway's word, add "consistency":"local""#),
+        _ => unread(service, error),
+    })
 }
 
 /// The problem for a read that has failed. Members of another ledger look like members that do not answer.
-fn unread(service: &Service, error: Error) -> Problem {
+fn unread(service: &Service, error: ClientError) -> Problem {
     match service.0.judge.other_ledger() {
         Some(why) => Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorCode::WrongLedger, why)
             .fix("after a reopening, restart the proxy with the new genesis"),

@@ -148,4 +148,9 @@ mutants! {
     KeepLateRequests "m123"
     LeadForEver "m124"
     AwaitAbsentPrimary "m125"
+    DoubleSignerAgrees "m126"
+    StandbySignsPages "m127"
+    PageWithoutEnd "m128"
+    PageWithoutHeight "m129"
+    PageWithoutQuestion "m130"
 }

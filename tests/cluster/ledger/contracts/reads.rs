@@ -3,8 +3,9 @@
 use super::{ONE_MEMBER, connect, deploy_counter};
 use crate::ledger::http::ask;
 use crate::operate::proposals::{has, json, refusal, text};
-use quorate_client::{AppEntry, ClientError, FailReason};
+use quorate_client::{AppEntry, ClientError, ErrorCode, FailReason};
 use serde_json::{Value, json};
+use std::time::Duration;
 use support::harness::{Net, Place};
 
 /// Each call sets 300 keys, from `k\0\0` to `k\x01\x2b`, to the first byte of its payload. With `L`, it
@@ -42,15 +43,14 @@ async fn a_paused_contract_can_be_read_in_every_way() {
     let fill = client.contract("fill");
     let first = fill.call("1").await.unwrap().committed().unwrap();
 
-    // A call between two pages does not show in the second.
-    let mut keys = fill.keys("k");
-    let mut entries = keys.next().await.unwrap().unwrap();
-    assert_eq!(entries.len(), 256);
+    // A call between two parts does not show in the second.
+    let part = fill.keys("k").limit(256).all().await.unwrap();
+    assert_eq!(part.entries.len(), 256);
     fill.call("2").await.unwrap().committed().unwrap();
-    let rest = keys.all().await.unwrap();
-    assert!(rest.heights.is_snapshot() && rest.unproven() == ["completeness"], "{:?}", rest.heights);
-    entries.extend(rest.entries);
-    let entries = entries.into_iter().map(|AppEntry { key, value, .. }| (key, value));
+    let rest = fill.keys("k").from(part.rest.unwrap()).at(part.height).all().await.unwrap();
+    assert!(rest.height == part.height && rest.unproven().is_empty(), "{}", rest.height);
+    let entries =
+        part.entries.into_iter().chain(rest.entries).map(|AppEntry { key, value, .. }| (key, value));
     assert!(entries.eq((0..300).map(|number| (key(number), b"1".to_vec()))));
 
     for number in 0..10 {
@@ -58,10 +58,14 @@ async fn a_paused_contract_can_be_read_in_every_way() {
     }
     json(&net, 1, "contract pause fill");
     let refused = fill.call("3").await.unwrap().done().unwrap().verified.clone();
-    assert_eq!(fill.keys("L").next().await.unwrap().unwrap().len(), 16, "a page ends at 1 MiB");
+    assert_eq!(fill.keys("L").next().await.unwrap().unwrap().len(), 4, "a page ends at 256 KiB");
     assert_eq!(fill.keys("").after(key(298)).all().await.unwrap().entries[0].value, b"2");
     assert_eq!([fill.get(key(7)).await.unwrap(), fill.get("k").await.unwrap()], [Some(b"2".to_vec()), None]);
-    assert!(matches!(fill.keys("").since(1 << 40).all().await, Err(ClientError::TooOld(_))));
+    let hasty = client.with_timeout(Duration::from_secs(2));
+    assert_eq!(
+        hasty.contract("fill").keys("").since(1 << 40).all().await.unwrap_err().code(),
+        ErrorCode::TooOld
+    );
 
     has(&client.contract("Fill").keys("").all().await.unwrap_err().to_string(), &["the contract's name"]);
 
@@ -84,14 +88,14 @@ async fn a_paused_contract_can_be_read_in_every_way() {
 fn the_command_lists(net: &Net<'_>) {
     let count = |list: &Value| list["entries"].as_array().unwrap().len();
     let all = json(net, 1, "app keys --app fill k");
-    assert_eq!((count(&all), &all["more"], &all["unproven"]), (300, &json!(false), &json!(["completeness"])));
+    assert_eq!((count(&all), &all["more"], &all["unproven"]), (300, &json!(false), &Value::Null));
     assert_eq!(all["entries"][1], json!({ "key": "k\0\x01", "value": "2" }));
     let page = json(net, 1, "app keys --app fill k --limit 256");
     assert_eq!((count(&page), &page["next"]), (256, &json!({ "hex": "6b00ff" })));
     let rest = json(net, 1, "app keys --app fill --hex 6b --after 6b00ff --limit 44");
     assert_eq!((count(&rest), &rest["more"]), (44, &json!(false)));
     let said = net.run(&["app", "keys", "--app", "fill", "k", "--limit", "1"]).stderr;
-    has(&String::from_utf8_lossy(&said), &["--after 6b0000 --hex, and write the prefix as 6b"]);
+    has(&String::from_utf8_lossy(&said), &["--after 6b0000 --at ", " --hex, and write the prefix as 6b"]);
     has(&refusal(net, 1, "app keys --app none", 1), &["the ledger has no application none"]);
     has(&refusal(net, 1, "app keys", 1), &["quorate kv list"]);
 }
@@ -147,5 +151,7 @@ async fn on_a_private_ledger_each_read_needs_its_own_right() {
     json(&net, 1, "role allow default read --app count");
     assert_eq!(count.keys("").all().await.unwrap().entries[0].key, own.0);
     assert!(count.get(own.0).await.unwrap().is_some());
+    json(&net, 1, "role revoke default call --app count");
+    assert_eq!(text(&net, 1, "-q contract query count a --key keys/client.pem"), "2\n", "a reader may query");
     has(&count.watch(1).next().await.unwrap_err().to_string(), &[fix]);
 }

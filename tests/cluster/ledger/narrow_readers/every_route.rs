@@ -11,6 +11,7 @@ use quorate_api::v1::read_list_request::{AppScan, ExpiringSince, List};
 use quorate_api::v1::read_local_request::{self as query, Query};
 use quorate_api::{transaction_to, v1};
 use quorate_client::{Operation, Operations, Signer};
+use quorate_proof::page::{Call, Entries, Leaves, Question};
 use quorate_types::roles::{Grant, RoleKey, Verb};
 use quorate_types::{LedgerTime, SignedTransaction, StateKey, Transaction};
 use std::collections::BTreeSet;
@@ -82,6 +83,18 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
         let question = v1::Question { nonce: Vec::new(), what: Some(what) }.encode_to_vec();
         ("ReadSigned", v1::ReadSignedRequest { question, at_least: 0 }.encode_to_vec(), expect)
     };
+    let pages = |questions: &[Question], expect| {
+        let questions = questions.iter().map(Question::to_bytes).collect();
+        ("ReadPages", v1::PagesRequest { questions, ..Default::default() }.encode_to_vec(), expect)
+    };
+    let leaves = |prefix: StateKey<'_>, from: StateKey<'_>| {
+        Question::Leaves(Leaves { prefix: prefix.to_bytes(), from: from.to_bytes(), ..Leaves::default() })
+    };
+    let whole = |prefix| leaves(prefix, prefix);
+    let query_of = |sent: &SignedTransaction| {
+        let sender = sent.transaction.sender;
+        Question::Call(Call { nonce: [1; 32], sender, contract: "count".into(), payload: Vec::new() })
+    };
     let from_start = |topic: &str| query::TopicRead { topic: topic.into(), from: 0, limit: 0 };
     let entries = |topic| Query::TopicRead(from_start(topic));
     let call = |sender: &SignedTransaction| {
@@ -107,6 +120,16 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
         signed(Asked::TopicEntries(from_start("other")), Hidden),
         signed(call(&known.own), Shows("lack the right to call")),
         signed(call(&known.foreign), Fails(3)),
+        pages(&[query_of(&known.own)], Shows("lack the right to call")),
+        pages(&[query_of(&known.foreign)], Fails(3)),
+        pages(&[Question::Entries(Entries { topic: "acme/k".into(), from: 0, limit: 0 })], Shows(OWN)),
+        pages(&[Question::Entries(Entries { topic: "other".into(), from: 0, limit: 0 })], Hidden),
+        pages(&[leaves(StateKey::Kv(b"acme/"), StateKey::Registry)], Shows(OWN)),
+        pages(&[whole(StateKey::Kv(b"acme/")), whole(StateKey::Kv(b"other"))], Hidden),
+        pages(&[Question::Leaves(Leaves::default())], Hidden),
+        pages(&[whole(StateKey::Of("kv", &[4]))], Hidden),
+        pages(&[whole(StateKey::Of("count", b""))], Refused),
+        pages(&[whole(StateKey::Of("", b""))], Works),
         local(Query::Session(session), Works),
         local(Query::KvExpiring(expiring), Refused),
         local(Query::KvExpiring(query::KvExpiring::default()), Hidden),
@@ -156,6 +179,12 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
     let absent: Vec<_> = (0..64).map(|number| format!("acme/{number}")).collect();
     calls.push(prove(&Vec::from_iter(absent.iter().map(|key| StateKey::Kv(key.as_bytes()))), Works));
     for (prefix, after, expect) in LISTS {
+        for kind in [StateKey::Kv, StateKey::Topic, StateKey::Lease] {
+            calls.push(pages(
+                &[leaves(kind(prefix.as_bytes()), kind(format!("{after}\0").leak().as_bytes()))],
+                expect,
+            ));
+        }
         let (prefix, after, limit) = (Vec::from(prefix), Vec::from(after), 0);
         let scan = query::KvScan { prefix: prefix.clone(), after: Some(after.clone()), ..Default::default() };
         let page = query::TopicPage { prefix: prefix.clone(), after: after.clone(), limit };
@@ -235,9 +264,8 @@ fn http_calls(known: &Known) -> Vec<(&'static str, String, String, Expect)> {
         ]);
     }
     for route in ["GET /v1/kv", "GET /v1/app", "GET /v1/topics", "GET /v1/leases"] {
-        calls.extend(
-            LISTS.map(|(prefix, after, it)| get(route, &format!("?prefix={prefix}&after={after}"), it)),
-        );
+        calls
+            .extend(LISTS.map(|(prefix, from, it)| get(route, &format!("?prefix={prefix}&from={from}"), it)));
     }
     let records =
         ["GET /v1/members", "GET /v1/clients", "GET /v1/operators", "GET /v1/applications", "GET /v1/roles"];

@@ -56,6 +56,8 @@ fn bad_requests_and_web_pages_are_refused_quickly_and_sign_nothing() {
         ("submit", r#"{"signed":"00"}"#.to_owned(), 400, "not a transaction"),
         ("get", format!(r#"{{"key":"a","app":"{}"}}"#, long(300)), 400, "1 to 32 bytes"),
         ("list", r#"{"limit":0}"#.to_owned(), 400, "from 1 to 1000"),
+        ("list", r#"{"after":"a"}"#.to_owned(), 400, "give `from`"),
+        ("list", r#"{"consistency":"proven"}"#.to_owned(), 400, "must be `local`"),
         ("list", r#"{"topic":"t","after":"x"}"#.to_owned(), 400, "is an index"),
         ("list", format!(r#"{{"prefix":"{}"}}"#, long(70_000)), 400, "at most 65535"),
         ("query", r#"{"app":"No Name","request":""}"#.to_owned(), 400, "the contract's name"),

@@ -209,7 +209,7 @@ fn organisations_sign_only_what_their_sources_prove() {
     until_it_commits(&net, &client);
     assert_eq!(entries(&net, &client, "log"), words("0 1 2 3 4 5 6 7"));
     assert_eq!(json(&net, &sign("--dir ben"))["finished"], true, "new nodes have the old addresses");
-    let read = format!("{client} -e {} topic read log", net.api(3));
+    let read = format!("{client} -e {} topic read log --consistency local", net.api(3));
     until("the fourth member fetches the old entries", || path("di/data/reopened.redb").exists());
     assert_eq!(json(&net, &read)["entries"].as_array().unwrap().len(), 8);
     let operators = json(&net, &format!("{client} operator list")).to_string();

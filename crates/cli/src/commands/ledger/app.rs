@@ -15,6 +15,7 @@ use crate::governance::roles::addition_of;
 use crate::governance::roles::outlook::is_coord_upgraded;
 use crate::governance::wait::Wait;
 use crate::names::{self, word};
+use crate::pages::Consistency;
 use crate::schema::{Schema, Time};
 use clap::Subcommand;
 use documents::{APP_GET, APP_KEYS, APP_LIST, Application, Applications, Got, Pair};
@@ -49,11 +50,10 @@ pub(crate) enum App {
         #[arg(long, value_name = "FILE")]
         receipt: Option<PathBuf>,
     },
-    /// List the keys of the application's state in order, with proven values
+    /// List the keys of the application's state in order, with their values
     ///
-    /// The list includes everything that was committed before it began. Each entry is proven, but by
-    /// default a gateway could leave one out. The list is the state after one block. If the gateway cannot hold
-    /// that state until the list ends, the command warns, and the JSON field `snapshot` is false.
+    /// The list is the state after one block. By default, f + 1 members sign it, and it includes everything
+    /// that was committed before.
     #[command(
         after_help = "Examples:\n  quorate app keys --app tokens balance/\n  quorate app keys --hex 62616c --limit 10"
     )]
@@ -81,7 +81,7 @@ pub(crate) enum App {
         wait: Wait,
     },
     /// List the ledger's applications
-    List,
+    List(Consistency),
     #[command(flatten)]
     Switch(Switch),
 }
@@ -103,21 +103,21 @@ pub(crate) async fn run(context: &Context, command: App) -> Result {
             }
             council.decide_on_roles(vec![LedgerChange::UpgradeApplication(name)]).await
         }
-        App::List => list(context).await,
+        App::List(consistency) => list(context, &consistency).await,
         App::Switch(switch) => switch.run(context).await,
     }
 }
 
-async fn list(context: &Context) -> Result {
+async fn list(context: &Context, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
-    let access = client.access().recent().await?;
-    let (settings, names) = tokio::try_join!(access.settings(), access.applications())?;
+    let listed = consistency.access(&client).application_listing().await;
+    let (found, height) = listed.map_err(|error| consistency.failure(error))?;
+    let names = Vec::from_iter(found.into_iter().map(|(name, _)| name));
     let trust = client.trust();
     let origin = |name: &String| if *name == trust.genesis().app { "genesis" } else { "added" };
     let applications =
         names.iter().map(|name| Application { name: name.clone(), origin: origin(name) }).collect();
-    let document =
-        APP_LIST.of(&Applications { height: settings.height, applications, unproven: &["completeness"] });
+    let document = APP_LIST.of(&Applications { height, applications, unproven: consistency.unproven() });
     let rows: Vec<_> = names.iter().map(|name| vec![word(name), origin(name).to_owned()]).collect();
     context.output.table(&document, "applications", &["NAME", "ORIGIN"], &rows);
     Ok(())

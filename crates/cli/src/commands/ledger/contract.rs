@@ -78,6 +78,9 @@ pub(crate) enum Contract {
         write: Write,
     },
     /// Ask what a call would return, without a transaction
+    ///
+    /// The call runs with your key as its sender. Only a private ledger demands a key, which must have the right
+    /// to call the contract, or to read all its keys. With --consistency local, the JSON also has the fuel.
     #[command(after_help = "Example:\n  quorate contract query tokens '{\"balance\":{}}'")]
     Query {
         #[command(flatten)]
@@ -103,7 +106,7 @@ pub(crate) enum Contract {
     /// You sign as an operator, and need no approval. The ledger must follow version 7 of the rules.
     Prune,
     /// List the contracts
-    List,
+    List(Consistency),
     /// Show a contract's module, and whether it is paused
     Show {
         /// Name of the contract
@@ -123,14 +126,12 @@ pub(super) fn run(context: &Context, command: Contract) -> Result {
         Contract::Test { folder, arguments } => replay::test(context.output, &folder, &arguments),
         Contract::Deploy(asked) => online(asked.run(context)),
         Contract::Call { request, dry_run, write } => online(call::call(context, request, dry_run, &write)),
-        Contract::Query { request, consistency } => {
-            online(call::query(context, request, consistency.is_agreed()))
-        }
+        Contract::Query { request, consistency } => online(call::query(context, request, &consistency)),
         Contract::Watch { name, failed, mut watch } => {
             online(call::watch(context, &watch.name(name, "contract")?, failed, &watch))
         }
         Contract::Prune => online(deploy::prune(context)),
-        Contract::List => online(show::list(context)),
+        Contract::List(consistency) => online(show::list(context, &consistency)),
         Contract::Show { name, save } => online(show::one(context, &name, save.as_deref())),
         Contract::Switch(switch) => online(switch.run(context)),
     }

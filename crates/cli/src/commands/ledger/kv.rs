@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::failure::Result;
 use crate::options::duration;
 use crate::outcome::{Committed, Fence, Write, line, write_with};
-use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, next_after, some_keys};
+use crate::pages::{Listing, Pages, Part, Prefix};
 use crate::schema::{Document, Schema, Time, Written};
 use crate::values;
 use crate::watch::{EventId, Watch};
@@ -22,9 +22,7 @@ use documents::{KV_CAS, KV_DELETE, KV_DELETE_PREFIX, KV_GET, KV_LIST, KV_PUT, KV
 use get::Get;
 use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::Name;
-use quorate_client::v1::question::What;
-use quorate_client::v1::read_local_request::KvScan;
-use quorate_client::{Operation, OperationOutput, v1};
+use quorate_client::{KeyValue, Operation, OperationOutput};
 use quorate_types::time::millis;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -154,22 +152,16 @@ pub(crate) enum Kv {
     },
     /// List keys in order
     ///
-    /// By default, one replica reports them without a proof. The list is the state after one block. If the replica cannot hold that state until the list
-    /// ends, the command warns, and the JSON field `snapshot` is false.
+    /// The list is the state after one block. By default, f + 1 members sign it, and it includes everything
+    /// that was committed before.
     List {
         #[command(flatten)]
         prefix: Prefix,
-        /// List only keys that come after this one, in byte order
-        #[arg(long, value_name = "KEY")]
-        after: Option<OsString>,
-        /// List at most this many keys; without this option, all are listed
-        #[arg(long)]
-        limit: Option<u32>,
         /// List only the keys, without values
         #[arg(long)]
         keys_only: bool,
         #[command(flatten)]
-        consistency: Consistency,
+        part: Part,
     },
     /// List the writes to a key, newest first, as `quorate history` does
     History {
@@ -243,10 +235,7 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
         Kv::History { name, down_to, range } => {
             history::run(context, History { name: Some(name), topic: None, down_to, range }).await
         }
-        Kv::List { prefix, after, limit, keys_only, consistency } => {
-            list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, keys_only, &consistency)
-                .await
-        }
+        Kv::List { prefix, keys_only, part } => list(context, prefix.into_vec(), keys_only, part).await,
         Kv::Watch { name, prefix, watch: options, open, raw } => {
             let name = name.map(key).transpose()?;
             let prefix = prefix.map(OsString::into_vec).unwrap_or_default();
@@ -265,33 +254,19 @@ fn print(context: &Context, document: &Document<Written>, committed: &Committed)
     context.output.data(&document.of(&Written::of(&committed.done)), || line(committed));
 }
 
-async fn list(
-    context: &Context,
-    prefix: Vec<u8>,
-    after: Option<Vec<u8>>,
-    limit: Option<u32>,
-    keys_only: bool,
-    consistency: &Consistency,
-) -> Result {
+async fn list(context: &Context, prefix: Vec<u8>, keys_only: bool, part: Part) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
-    let page = |last: Option<&v1::KvEntry>, limit| {
-        let after = last.map(|last| last.key.clone()).or_else(|| after.clone());
-        KvScan { prefix: prefix.clone(), after, limit, without_values: keys_only }
-    };
-    let ask = async |lister: &mut Lister, scan| {
-        some_keys(scan, async |scan| lister.page(What::Keys(scan)).await).await
-    };
-    let lister = Lister::new(&client, consistency.is_agreed()).await?;
-    let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.entries).await?;
-    let head = pages.pager.source(context, &pages.endpoint);
-    let document = |entry: &v1::KvEntry| ListedKey {
+    let keys = client.kv().keys(prefix);
+    let keys = if keys_only { keys.without_values() } else { keys };
+    let (mut pages, head) = Pages::begin(context, keys, part, |entry| &entry.key).await?;
+    let document = |entry: &KeyValue| ListedKey {
         key: Bytes::of(&entry.key),
         value: (!keys_only).then(|| Bytes::of(&entry.value)),
         revision: revision(entry.height, entry.index),
-        expires: entry.expires_ms.map(Time::of),
+        expires: entry.expires.map(|end| Time::of(end.0)),
     };
-    let row = |entry: &v1::KvEntry| {
+    let row = |entry: &KeyValue| {
         let mut row = vec![context.output.cell(&entry.key), revision(entry.height, entry.index)];
         if !keys_only {
             row.push(context.output.cell(&entry.value));
@@ -303,8 +278,7 @@ async fn list(
     while let Some(entries) = pages.next().await? {
         list.page(&entries, document, row);
     }
-    let next = pages.last.filter(|_| pages.more).map(|last| next_after(&last.key));
-    list.end(&pages.pager.tail(context, next));
+    list.end(&pages.tail(context));
     Ok(())
 }
 

@@ -6,32 +6,22 @@ use crate::failure::Result;
 use crate::governance;
 use crate::key_names::KeyNames;
 use crate::output::time;
-use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, Source, Tail, next_after, some_keys};
+use crate::pages::{Listing, Pages, Part, Prefix, Source, Tail};
 use crate::schema::{LeaseDocument, ListDocument, Schema, Sender};
 use clap::Args;
 use quorate_api::json::Bytes;
-use quorate_client::v1::question::What;
-use quorate_client::v1::read_local_request::KvScan;
-use quorate_client::{AccessChange, Lease, v1};
+use quorate_client::{AccessChange, Lease};
 use quorate_system::wall_ms;
 use quorate_types::Refusal;
 use serde::Serialize;
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
 use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Asked {
     #[command(flatten)]
     prefix: Prefix,
-    /// List only locks that come after this one, in byte order
-    #[arg(long, value_name = "NAME")]
-    after: Option<OsString>,
-    /// List at most this many locks; without this option, all are listed
-    #[arg(long)]
-    limit: Option<u32>,
     #[command(flatten)]
-    consistency: Consistency,
+    part: Part,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -45,33 +35,18 @@ struct ListedLease {
 
 const LEASE_LIST: ListDocument<Source, ListedLease, Tail> = ListDocument::new("lease.list", "leases");
 
-pub(super) async fn list(context: &Context, Asked { prefix, after, limit, consistency }: Asked) -> Result {
+pub(super) async fn list(context: &Context, Asked { prefix, part }: Asked) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
-    let (prefix, after) = (prefix.into_vec(), after.map(OsString::into_vec));
-    let page = |last: Option<&v1::KvEntry>, limit| {
-        let after = last.map(|last| last.key.clone()).or_else(|| after.clone());
-        KvScan { prefix: prefix.clone(), after, limit, without_values: false }
-    };
+    let (mut pages, head) =
+        Pages::begin(context, client.leases(prefix.into_vec()), part, |(name, _)| name).await?;
     // An idle ledger makes no blocks, so its state may still have leases that have expired.
     let now = wall_ms();
-    let ask = async |lister: &mut Lister, scan| {
-        let held = async |scan| {
-            let mut read = lister.page(What::Leases(scan)).await?;
-            read.answer.entries.retain(|entry| entry.expires_ms > Some(now));
-            Ok(read)
-        };
-        some_keys(scan, held).await
-    };
-    let lister = Lister::new(&client, consistency.is_agreed()).await?;
-    let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.entries).await?;
-    let head = pages.pager.source(context, &pages.endpoint);
     let mut list =
         Listing::new(context.output, &LEASE_LIST, &head, &["NAME", "FENCE", "UNTIL", "CLIENT", "HOLDER"]);
     let mut names = KeyNames::default();
-    while let Some(entries) = pages.next().await? {
-        let decoded = |entry: v1::KvEntry| Some((entry.key, Lease::from_bytes(&entry.value).ok()?));
-        let leases: Vec<_> = entries.into_iter().filter_map(decoded).collect();
+    while let Some(mut leases) = pages.next().await? {
+        leases.retain(|(_, lease)| lease.expires.0 > now);
         names.add(&client, leases.iter().map(|(_, lease)| lease.sender)).await;
         let document = |(name, lease): &(Vec<u8>, Lease)| ListedLease {
             name: Bytes::of(name),
@@ -84,8 +59,7 @@ pub(super) async fn list(context: &Context, Asked { prefix, after, limit, consis
             vec![name, fence, until, names.author(&lease.sender), about]
         });
     }
-    let next = pages.last.filter(|_| pages.more).map(|last| next_after(&last.key));
-    list.end(&pages.pager.tail(context, next));
+    list.end(&pages.tail(context));
     Ok(())
 }
 

@@ -12,16 +12,15 @@ use crate::commands::ledger::sealing::{Open, Seal, WatchOpen};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::outcome::{Fence, Write, line};
-use crate::pages::{Consistency, Lister, Listing, Pages, Prefix, next_after};
+use crate::pages::{Listing, Pages, Part, Prefix, or_local};
 use crate::schema::{Schema, Written};
 use crate::watch::{EventId, Watch};
 use clap::Subcommand;
+use clap::builder::PossibleValue;
 use documents::{ListedTopic, TOPIC_APPEND, TOPIC_LIST, TOPIC_READ, TOPIC_WATCH};
 use quorate_api::json::Bytes;
 use quorate_client::sealed::Name;
-use quorate_client::v1::question::What;
-use quorate_client::v1::read_local_request::TopicPage;
-use quorate_client::{Guarantee, Operation, OperationOutput, TopicLeaf, v1};
+use quorate_client::{Guarantee, Operation, OperationOutput, TopicLeaf};
 use read::Read;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -50,7 +49,9 @@ pub(crate) enum Topic {
     },
     /// List entries in order
     ///
-    /// The list is the topic as of one block. By default, one replica reports it without a proof.
+    /// The list is the topic as of one block. By default, it is proven, and includes everything that was
+    /// committed before. The entries' blocks and authors are proven where the output names authors: on a
+    /// terminal, in JSON and CSV, and with --open.
     Read {
         /// Name of the topic
         topic: OsString,
@@ -59,14 +60,15 @@ pub(crate) enum Topic {
         from: u64,
         /// What the answer guarantees
         ///
-        /// `local`: the entries come from a single replica and have no proof.
+        /// `current`: a quorum's signatures prove the entries, and that none is missing. The list includes
+        /// everything that was committed before the read began. A quorum of replicas must answer. If an
+        /// author cannot be proven, the entry says so.
         ///
-        /// `proven`: blocks that a quorum signed prove the entries, their authors, and that none is
-        /// missing. There may be newer blocks. If an author cannot be proven, the entry says so.
+        /// `proven`: like `current`, but there may be newer blocks. One replica is enough.
         ///
-        /// `current`: like `proven`, and includes everything that was committed before the read
-        /// began. A quorum of replicas must answer.
-        #[arg(long, value_parser = ["local", "proven", "current"], default_value = "local")]
+        /// `local`: the entries are one replica's word, and may be old or false.
+        #[arg(long, default_value = "current", value_parser = [
+            PossibleValue::new("current").alias("agreed"), PossibleValue::new("proven"), PossibleValue::new("local")])]
         consistency: String,
         /// List only the entries after an earlier proven list, which has printed this leaf. A proof
         /// without receipts then needs no older entries
@@ -102,19 +104,13 @@ pub(crate) enum Topic {
     },
     /// List topics
     ///
-    /// By default, one replica reports them without a proof. The list is the state after one block. If the replica cannot hold that state until the list
-    /// ends, the command warns, and the JSON field `snapshot` is false.
+    /// The list is the state after one block. By default, f + 1 members sign it, and it includes everything
+    /// that was committed before.
     List {
         #[command(flatten)]
         prefix: Prefix,
-        /// List only topics that come after this one, in byte order
-        #[arg(long, value_name = "TOPIC")]
-        after: Option<OsString>,
-        /// List at most this many topics; without this option, all are listed
-        #[arg(long)]
-        limit: Option<u32>,
         #[command(flatten)]
-        consistency: Consistency,
+        part: Part,
     },
     /// List who appended the entries, newest first, as `quorate history --topic` does
     History {
@@ -149,11 +145,12 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
         Topic::Read { topic, from, consistency, since, no_authors, limit, open, raw } => {
             if since.is_some() && consistency == "local" {
                 return Err(Failure::input("--since needs a proven list", "a local list has no leaf")
-                    .fix("add --consistency current, or use --from-index"));
+                    .fix("leave out --consistency local, or use --from-index"));
             }
             let since = since.unwrap_or(TopicLeaf::EMPTY);
             let client = context.client(None).await?;
             has_keys(&client).await?;
+            let prints_authors = !raw && (context.output.shows_names() || !open.open.is_empty());
             let read = Read {
                 context,
                 opening: open.read(context, client.trust().ledger())?,
@@ -163,12 +160,12 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
                 from: from.max(since.length),
                 limit,
                 raw,
-                authors: !(raw || no_authors),
+                authors: prints_authors && !no_authors,
             };
             let done = match consistency.as_str() {
                 "proven" => read.proven(Guarantee::Proven).await,
-                "current" => read.proven(Guarantee::Current).await,
-                _ => read.local().await,
+                "local" => read.local().await,
+                _ => read.proven(Guarantee::Current).await.map_err(or_local),
             };
             let Err(failure) = done else { return Ok(()) };
             Err(with_old_entries(&read.client, failure).await)
@@ -176,52 +173,27 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
         Topic::History { topic, range } => {
             history::run(context, History { name: None, topic: Some(topic), down_to: None, range }).await
         }
-        Topic::List { prefix, after, limit, consistency } => {
-            list(context, prefix.into_vec(), after.map(OsString::into_vec), limit, &consistency).await
-        }
+        Topic::List { prefix, part } => list(context, prefix.into_vec(), part).await,
         Topic::Watch { topic, mut watch, open, raw } => {
             watch::follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, &open, raw).await
         }
     }
 }
 
-async fn list(
-    context: &Context,
-    prefix: Vec<u8>,
-    after: Option<Vec<u8>>,
-    limit: Option<u32>,
-    consistency: &Consistency,
-) -> Result {
+async fn list(context: &Context, prefix: Vec<u8>, part: Part) -> Result {
     let client = context.client(None).await?;
     has_keys(&client).await?;
-    // To a node, an empty `after` means the start of the list.
-    let skips_empty = after.as_ref().is_some_and(Vec::is_empty);
-    let after = after.unwrap_or_default();
-    let page = |last: Option<&v1::TopicInfo>, limit| {
-        let after = last.map_or_else(|| after.clone(), |last| last.topic.clone());
-        TopicPage { prefix: prefix.clone(), after, limit }
-    };
-    let ask = async |lister: &mut Lister, asked: TopicPage| {
-        let mut read = lister.page(What::Topics(asked)).await?;
-        read.answer.topics.retain(|topic| !(skips_empty && topic.topic.is_empty()));
-        Ok(read)
-    };
-    let lister = Lister::new(&client, consistency.is_agreed()).await?;
-    let mut pages = Pages::begin(lister, limit, page, ask, |answer| &mut answer.topics).await?;
-    let head = pages.pager.source(context, &pages.endpoint);
-    let document = |topic: &v1::TopicInfo| ListedTopic {
-        topic: Bytes::of(&topic.topic),
-        length: topic.length,
-        running_hash: hex::encode(&topic.hash),
+    let (mut pages, head) = Pages::begin(context, client.topics(prefix), part, |(name, _)| name).await?;
+    let document = |(name, leaf): &(Vec<u8>, TopicLeaf)| ListedTopic {
+        topic: Bytes::of(name),
+        length: leaf.length,
+        running_hash: hex::encode(leaf.running_hash.0),
     };
     let mut list = Listing::new(context.output, &TOPIC_LIST, &head, &["TOPIC", "ENTRIES"]);
     while let Some(topics) = pages.next().await? {
-        list.page(&topics, document, |topic| {
-            vec![context.output.cell(&topic.topic), topic.length.to_string()]
-        });
+        list.page(&topics, document, |(name, leaf)| vec![context.output.cell(name), leaf.length.to_string()]);
     }
-    let next = pages.last.filter(|_| pages.more).map(|last| next_after(&last.topic));
-    list.end(&pages.pager.tail(context, next));
+    list.end(&pages.tail(context));
     Ok(())
 }
 

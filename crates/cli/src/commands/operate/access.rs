@@ -19,6 +19,7 @@ use crate::governance::wait::Wait;
 use crate::governance::{current, decide, settle, submit_call, words};
 use crate::names::word;
 use crate::options::duration;
+use crate::pages::Consistency;
 use crate::schema::Schema;
 use clap::{Args, Subcommand, ValueEnum};
 use documents::{CLIENT_LIST, CLIENT_ROTATE, CLIENT_SHOW, OPERATOR_LIST, Rotated};
@@ -111,6 +112,8 @@ pub(crate) enum Access {
         /// List former keys: the keys of removed clients, and keys that were replaced
         #[arg(long)]
         former: bool,
+        #[command(flatten)]
+        consistency: Consistency,
     },
     /// Show the access rights of a key, with its roles, its budget and its use. For a removed client,
     /// show which block removed it. The answer has a proof signed by a quorum of members
@@ -126,7 +129,10 @@ pub(crate) enum Access {
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Operators {
     /// List the operators, the settings that they control, and the pending proposals
-    List,
+    List {
+        #[command(flatten)]
+        consistency: Consistency,
+    },
     /// Add an operator, who can then propose and approve changes
     ///
     /// The same proposal raises the approvals to a majority of the operators, unless they are higher.
@@ -262,14 +268,14 @@ pub(crate) async fn run(context: &Context, command: Access) -> Result {
             change_client(context, &council, &client, AccessChange::UnfreezeClient).await
         }
         Access::Rotate { to, at_once, open } => rotate(context, &to, at_once, open.as_deref()).await,
-        Access::List { former } => show::clients(context, former).await,
+        Access::List { former, consistency } => show::clients(context, former, &consistency).await,
         Access::Show { client, receipt } => show::client(context, &client, receipt.as_deref()).await,
     }
 }
 
 pub(crate) async fn run_operators(context: &Context, command: Operators) -> Result {
     match command {
-        Operators::List => show::operators(context).await,
+        Operators::List { consistency } => show::operators(context, &consistency).await,
         Operators::Approve { id, wait, risks } => {
             proposal::approve(&risks.onto(wait.onto(context)), &id, None, Group::MemberOrOperator).await
         }

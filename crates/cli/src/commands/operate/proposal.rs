@@ -18,6 +18,7 @@ use crate::governance::raising::proposals;
 use crate::governance::voters::Voters;
 use crate::governance::wait::Wait;
 use crate::governance::{as_operator, contracts, details, fate, outdated};
+use crate::pages::Consistency;
 use crate::schema::Schema;
 use clap::Subcommand;
 use quorate_client::Client;
@@ -29,7 +30,10 @@ use serde_json::Value;
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
     /// List the proposals that wait for approvals, and say which of them lack yours
-    List,
+    List {
+        #[command(flatten)]
+        consistency: Consistency,
+    },
     /// Show everything that a proposal will change, who has approved it, and when it expires
     ///
     /// The answer comes from a proven state. With a whole id, the command also says what became of
@@ -75,7 +79,7 @@ pub(super) enum Group {
 
 pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
-        Command::List => show::list(context).await,
+        Command::List { consistency } => show::list(context, &consistency).await,
         Command::Show { id, wait } => show::one(&wait.onto(context), &id).await,
         Command::Approve { id, ready, wait, risks } => {
             approve(&risks.onto(wait.onto(context)), &id, ready.as_deref(), Group::Proposal).await

@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::roles::Right;
 use crate::governance::wait::Wait;
+use crate::pages::Consistency;
 use crate::schema::Schema;
 use crate::{budget, names};
 use clap::builder::PossibleValuesParser;
@@ -86,11 +87,16 @@ pub(crate) enum Command {
         wait: Wait,
     },
     /// List the roles with their budgets and rights
-    List,
+    List {
+        #[command(flatten)]
+        consistency: Consistency,
+    },
     /// Show a role's rights and budget, and who has the role
     Show {
         /// Name of the role
         role: String,
+        #[command(flatten)]
+        consistency: Consistency,
     },
 }
 
@@ -190,15 +196,15 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
         Command::Revoke { role, .. }
         | Command::Take(Holders { role, .. })
         | Command::Budget { role, size: Budget(0), .. }
-        | Command::Show { role }
+        | Command::Show { role, .. }
             if (1..=limits::MAX_NAME_BYTES).contains(&role.len()) => {}
         Command::Allow { role, .. }
         | Command::Revoke { role, .. }
         | Command::Give(Holders { role, .. })
         | Command::Take(Holders { role, .. })
         | Command::Budget { role, .. }
-        | Command::Show { role } => names::check_new(role)?,
-        Command::List => {}
+        | Command::Show { role, .. } => names::check_new(role)?,
+        Command::List { .. } => {}
     }
     match command {
         Command::Allow { role, right, scope, wait } => {
@@ -213,8 +219,8 @@ pub(crate) async fn run(context: &Context, command: Command) -> Result {
         Command::Give(holders) => change::give_or_take(context, &holders, true).await,
         Command::Take(holders) => change::give_or_take(context, &holders, false).await,
         Command::Budget { role, size, wait } => change::budget(&wait.onto(context), role, size).await,
-        Command::List => show::list(context).await,
-        Command::Show { role } => show::one(context, &role).await,
+        Command::List { consistency } => show::list(context, &consistency).await,
+        Command::Show { role, consistency } => show::one(context, &role, &consistency).await,
     }
 }
 

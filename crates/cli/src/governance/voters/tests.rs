@@ -12,7 +12,7 @@ fn key(number: u8) -> PublicKey {
 fn voters(need: u16) -> Voters {
     let all = [(0, 2, "bob-spare"), (1, 1, "ann"), (2, 2, "bob"), (3, 3, "cat")];
     let owners = all.map(|(own, person, name)| (key(own), (key(person), name.to_owned()))).into();
-    Voters { need, operators: Vec::new(), names: KeyNames::default(), owners }
+    Voters { need, operators: Vec::new(), names: KeyNames::default(), owners, is_complete: true }
 }
 
 fn approved_by(keys: &[u8]) -> Proposal {

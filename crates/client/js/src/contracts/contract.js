@@ -1,29 +1,28 @@
 // A handle for one contract: its calls, its queries, its keys and its record.
+import { InputError } from "../errors.js";
 import { asU64 } from "../format/bytes.js";
 import { asContractName } from "../format/contracts.js";
 import { appKey } from "../format/leaves.js";
 import { keyBytes } from "../format/operations.js";
 import { CALL, READ, checkOptions, limitArguments } from "../format/options.js";
-import { agreedPages, wantsAgreement } from "../ledger/agreed.js";
 import { asDuration } from "../ledger/core.js";
 import { TimeUp } from "../ledger/hedging.js";
-import { Listing, asLimit, asScan } from "../ledger/lists.js";
+import { Listing, asLimit, contractSpace } from "../ledger/lists.js";
 import { committed } from "../ledger/outcome.js";
+import { asLevel } from "../ledger/pages.js";
 import { readLeaf } from "../ledger/values.js";
 import { sleep } from "../wire/waiting.js";
 import { Calls } from "./calls.js";
-import { readKeys } from "./keys.js";
 import { decodeJson, encodeRequest } from "./payloads.js";
 import { MAX_RECENT, recentCalls } from "./recent.js";
 import { provenRecord } from "./records.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { CallOptions, Core } from "../ledger/core.js" */
-/** @import { Pages } from "../ledger/lists.js" */
-/** @import { ListGuarantee } from "../ledger/reader.js" */
+/** @import { ListOptions } from "../ledger/lists.js" */
+/** @import { ListLevel } from "../ledger/pages.js" */
 /** @import { Sender } from "../ledger/sender.js" */
 /** @import { Freshness } from "../ledger/state.js" */
-/** @import { ContractEntry } from "./keys.js" */
 /** @import { ContractRequest } from "./payloads.js" */
 /** @import { Queries } from "./queries.js" */
 
@@ -83,24 +82,20 @@ export class Contract {
   }
 
   /**
-   * Lets one gateway run a request with this client as its sender, and discard the writes. Throws a `QueryFailedError`
-   * if the call would fail. An honest answer includes every call that was acknowledged before, but A GATEWAY CAN LIE.
-   * With `since`, any state from that block on will do, which needs no quorum.
-   *
-   * With the guarantee `agreed`, f + 1 members must sign the same answer, so it is true and current. Each member uses
-   * its own clock, so an answer that holds the time may never agree.
-   * @param {ContractRequest} request @param {CallOptions & ListGuarantee & { since?: bigint | number }} [options]
+   * Runs a request with this client as its sender, and discards the writes. Throws a `QueryFailedError` if the call
+   * would fail. Without a key, the sender is 32 zeros. On a private ledger, the key needs the right to call the
+   * contract, or to read all its keys.
+   * @param {ContractRequest} request @param {CallOptions & ListLevel} [options]
    */
   async query(request, options = {}) {
     checkOptions(options, ["since", "guarantee", ...CALL]);
-    const { payload } = this.#sender.request(this.name, encodeRequest(request));
-    const since = options.since === undefined ? null : asU64(options.since, "since");
-    if (wantsAgreement(options, "local")) {
-      return this.#core.result(options, (signal) => this.#queries.agreed(this.name, payload, since ?? 0n, signal));
+    const [payload, most] = [encodeRequest(request), this.#core.trust.genesis.params.maxTxBytes];
+    if (payload.length > most) {
+      throw new InputError(`the request is too large: it has ${payload.length} bytes, and may have ${most}`, {
+        code: "Q0404",
+      });
     }
-    const lowest = async (/** @type {AbortSignal} */ signal) =>
-      since ?? (await provenRecord(this.#core, this.name, {}, signal)).height;
-    return this.#core.result(options, (signal) => this.#queries.run(this.name, payload, lowest, signal));
+    return this.#core.result(options, (signal) => this.#queries.run(this.name, payload, asLevel(options), signal));
   }
 
   /**
@@ -118,31 +113,13 @@ export class Contract {
   }
 
   /**
-   * The contract's keys with a prefix, in order, with their values. Each is proven, but a gateway could leave one out.
-   * With `since`, any state from that block on will do, which needs no quorum.
-   * With the guarantee `agreed`, f + 1 members must sign each page alike, so no key is missing.
+   * The contract's keys with a prefix, in order, with their values.
    * @param {BytesLike} [prefix]
-   * @param {CallOptions & { after?: BytesLike | null, pageSize?: number, since?: bigint | number,
-   *   guarantee?: "current" | "agreed" }} [options]
+   * @param {Omit<ListOptions, "limit">} [options]
    */
   keys(prefix = "", options = {}) {
     checkOptions(options, ["after", "pageSize", "since", "guarantee", ...CALL]);
-    const since = options.since === undefined ? undefined : asU64(options.since, "since");
-    const scan = asScan("keys", { ...options, prefix, values: true });
-    if (wantsAgreement(options, "current")) {
-      const pages = agreedPages(this.#core, "keys", { app: this.name, since });
-      return new Listing(this.#core, pages, scan, options, ({ key, value }) => ({
-        key,
-        value: value ?? new Uint8Array(),
-      }));
-    }
-    /** @type {Pages<ContractEntry>} */
-    const pages = {
-      read: (scan, signal, from) => readKeys(this.#core, this.name, scan, signal, from),
-      unproven: ["completeness"],
-      lowest: since === undefined ? undefined : async () => since,
-    };
-    return new Listing(this.#core, pages, scan, options, (entry) => entry);
+    return new Listing(this.#core, contractSpace(this.name), prefix, options, (entry) => entry);
   }
 
   /**

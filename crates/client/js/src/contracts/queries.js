@@ -1,24 +1,26 @@
-// Lets one gateway, or f + 1 members that must agree, run a call and discard its writes (W7).
+// Lets f + 1 members, or one gateway, run a call and discard its writes (W7).
 import { ClientError, ProofError, QuorateError } from "../errors.js";
-import { quoted } from "../format/bytes.js";
+import { quoted, randomBytes } from "../format/bytes.js";
+import { NO_CONTRACT } from "../format/page.js";
 import { Result, describeFailure } from "../format/results.js";
 import { withJson } from "../json-form.js";
-import { agree, lowestHeight } from "../ledger/agreed.js";
 import { caughtLie, conclusion, hasStatus, isAgreed } from "../ledger/failures.js";
 import { race } from "../ledger/hedging.js";
+import { Pages } from "../ledger/pages.js";
 import { Turns } from "../wire/waiting.js";
 import { decodeJson } from "./payloads.js";
 
 /** @import { Signer } from "../format/keys.js" */
 /** @import { Core } from "../ledger/core.js" */
 /** @import { Gateway } from "../ledger/gateway.js" */
+/** @import { Level } from "../ledger/pages.js" */
 /**
- * What a call would do. It is one gateway's word, unless `unproven` is empty.
+ * What a call would do.
  * @typedef {object} QueryAnswer
  * @property {Uint8Array} output
  * @property {any} value The output as JSON, or `undefined` if it is no JSON.
- * @property {bigint} fuel 0 in an agreed answer, since members do not sign it.
- * @property {bigint} height The block whose state the call has seen. An agreed answer may be from a later one.
+ * @property {bigint | null} fuel Only a `local` answer tells it.
+ * @property {bigint} height The block whose state the call has seen.
  * @property {string} gateway
  * @property {string[]} unproven
  */
@@ -60,47 +62,42 @@ export class Queries {
   }
 
   /**
-   * @param {string} name
-   * @param {Uint8Array} payload
-   * @param {(signal: AbortSignal) => Promise<bigint>} lowest Finds the block that the call must see.
-   * @param {AbortSignal} signal
+   * @param {string} name @param {Uint8Array} payload @param {Level} level @param {AbortSignal} signal
    * @returns {Promise<QueryAnswer>}
    */
-  async run(name, payload, lowest, signal) {
+  async run(name, payload, level, signal) {
     await this.#turns.enter(signal);
     try {
-      const request = { name, payload, atLeast: await lowest(signal) };
-      const result = await race(this.#core, (gateway, signal) => this.#ask(gateway, request, signal), signal);
-      if ("found" in result) return result.found;
-      const { gateways, faults } = this.#core;
-      const missing = result.failures.filter((failure) => hasStatus(failure, "NOT_FOUND"));
-      throw isAgreed(missing.length, gateways.length, faults) && !caughtLie(result.failures)
-        ? missingContract(name)
-        : conclusion(result.failures, gateways.length, faults);
+      if (level.guarantee === "local") return await this.#local({ name, payload, atLeast: level.atLeast }, signal);
+      return await this.#signed(name, payload, level, signal);
     } finally {
       this.#turns.leave();
     }
   }
 
-  /**
-   * @param {string} contract @param {Uint8Array} payload @param {bigint} since @param {AbortSignal} signal
-   * @returns {Promise<QueryAnswer>}
-   */
-  async agreed(contract, payload, since, signal) {
-    await this.#turns.enter(signal);
-    try {
-      const call = { contract, payload, sender: this.#access.key?.publicKey };
-      const height = await lowestHeight(this.#core, signal, since);
-      const { answer, gateway } = await agree(this.#core, { call }, height, signal, this.#access);
-      const { noContract, reason, output } = answer;
-      if (noContract) throw missingContract(contract);
-      const found = { value: decodeJson(output), output, fuel: 0n, height, gateway: gateway.address, unproven: [] };
-      // A correct member has given the reason, so an unknown one comes from newer rules.
-      if (reason !== 0) throw new QueryFailedError(contract, REASONS.includes(reason) ? reason : REFUSED, found);
-      return found;
-    } finally {
-      this.#turns.leave();
-    }
+  /** @param {string} contract @param {Uint8Array} payload @param {Level} level @param {AbortSignal} signal */
+  async #signed(contract, payload, level, signal) {
+    const sender = this.#access.key?.publicKey ?? new Uint8Array(32);
+    const call = { nonce: randomBytes(32), sender, contract, payload };
+    const pages = new Pages(this.#core, [call], level, { access: this.#access });
+    const rows = (await pages.next(signal))?.rows;
+    if (!rows?.length || rows[0] === NO_CONTRACT) throw missingContract(contract);
+    const [reason, output, { height, gateway }] = [rows[0], rows.subarray(1), pages.source];
+    const found = { value: decodeJson(output), output, fuel: null, height, gateway: gateway.address, unproven: [] };
+    // A correct member has given the reason, so an unknown one comes from newer rules.
+    if (reason !== 0) throw new QueryFailedError(contract, REASONS.includes(reason) ? reason : REFUSED, found);
+    return found;
+  }
+
+  /** @param {import("../wire/messages.js").QueryContractRequest} request @param {AbortSignal} signal */
+  async #local(request, signal) {
+    const result = await race(this.#core, (gateway, signal) => this.#ask(gateway, request, signal), signal);
+    if ("found" in result) return result.found;
+    const { gateways, faults } = this.#core;
+    const missing = result.failures.filter((failure) => hasStatus(failure, "NOT_FOUND"));
+    throw isAgreed(missing.length, gateways.length, faults) && !caughtLie(result.failures)
+      ? missingContract(request.name)
+      : conclusion(result.failures, gateways.length, faults);
   }
 
   /**

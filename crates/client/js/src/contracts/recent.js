@@ -2,8 +2,7 @@
 import { ProofError } from "../errors.js";
 import { hex } from "../format/bytes.js";
 import { conclusion } from "../ledger/failures.js";
-import { race } from "../ledger/hedging.js";
-import { LIST_HEDGE_MS } from "../ledger/lists.js";
+import { LIST_HEDGE_MS, race } from "../ledger/hedging.js";
 import { provenOutcome } from "../ledger/receipts.js";
 import { progress } from "../wire/waiting.js";
 

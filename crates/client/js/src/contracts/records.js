@@ -1,7 +1,10 @@
 // The proven records of contracts.
 import { decodeContractRecord } from "../format/contracts.js";
+import { decodeName } from "../format/leaves.js";
+import { leavesUnder } from "../format/page.js";
 import { applicationKey } from "../format/roles.js";
-import { addedApplications } from "../ledger/roles.js";
+import { readLists } from "../ledger/pages.js";
+import { APPLICATIONS } from "../ledger/roles.js";
 import { readLeaf } from "../ledger/values.js";
 
 /** @import { Core } from "../ledger/core.js" */
@@ -13,12 +16,12 @@ export async function provenRecord(core, name, freshness, signal) {
   return { record: decodeContractRecord(leaf), ...place };
 }
 
-/** @param {Core} core @param {Freshness} freshness @param {AbortSignal} signal */
-export async function provenContracts(core, freshness, signal) {
-  const { added, ...place } = await addedApplications(core, freshness, signal);
-  const contracts = added.flatMap(({ name, leaf }) => {
-    const record = decodeContractRecord(leaf);
-    return record ? [{ name, ...record }] : [];
-  });
-  return { contracts, ...place };
+/** @param {Core} core @param {import("../ledger/pages.js").Level} level @param {AbortSignal} signal */
+export function readContracts(core, level, signal) {
+  return readLists(core, [leavesUnder(APPLICATIONS)], level, signal, ([added]) => ({
+    contracts: added.flatMap(({ key, leaf }) => {
+      const record = decodeContractRecord(leaf);
+      return record ? [{ name: decodeName(key), ...record }] : [];
+    }),
+  }));
 }

@@ -136,7 +136,7 @@ export function decodeMembersPayload(payload) {
 }
 
 /** @param {Reader} reader */
-function readApprovals(reader) {
+export function readApprovals(reader) {
   return {
     proposer: reader.fixed(32),
     untilMs: reader.u64(),

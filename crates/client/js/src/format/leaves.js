@@ -51,6 +51,15 @@ export function rightsKeys(key) {
   return [...[1, 2, 11, 14].map((type) => concat(Uint8Array.of(0, type), key)), REGISTRY_KEY];
 }
 
+/** @param {Reader} reader @returns {Stored} */
+export function readStored(reader) {
+  return {
+    revision: { height: reader.u64(), index: reader.u32() },
+    value: reader.long(),
+    expiresMs: reader.isAtEnd() ? null : reader.u64(),
+  };
+}
+
 /**
  * The value of a key at a ledger time. Null if there is no leaf, or the key has expired and only its leaf remains.
  * @param {Uint8Array | null} leaf
@@ -59,11 +68,7 @@ export function rightsKeys(key) {
  */
 export function decodeValue(leaf, timeMs) {
   if (leaf === null) return null;
-  const stored = Reader.whole(leaf, (reader) => ({
-    revision: { height: reader.u64(), index: reader.u32() },
-    value: reader.long(),
-    expiresMs: reader.isAtEnd() ? null : reader.u64(),
-  }));
+  const stored = Reader.whole(leaf, readStored);
   return stored.expiresMs !== null && timeMs >= stored.expiresMs ? null : stored;
 }
 
@@ -158,13 +163,16 @@ export function decodeKeyRecord(leaf) {
  * `person` is the operator's first key, and `removed` the height at which this key was removed.
  * @param {Uint8Array} leaf
  */
-function decodeOperatorRecord(leaf) {
+export function decodeOperatorRecord(leaf) {
   return Reader.whole(leaf, (reader) => ({
     person: reader.fixed(32),
     removed: reader.optional(() => reader.u64()),
     name: reader.text(),
   }));
 }
+
+/** The name in a leaf or a state key. @param {Uint8Array} bytes */
+export const decodeName = (bytes) => new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
 
 /**
  * What a key may do after a block. `client` and `operator` are the names under which it is registered, and `name` is
@@ -175,9 +183,7 @@ function decodeOperatorRecord(leaf) {
  * @param {readonly (Uint8Array | null)[]} leaves The values of `rightsKeys(key)`.
  */
 export function decodeRights(key, { height, timeMs }, genesisMode, leaves) {
-  const [client, operator] = leaves
-    .slice(0, 2)
-    .map((leaf) => leaf && new TextDecoder("utf-8", { ignoreBOM: true }).decode(leaf));
+  const [client, operator] = leaves.slice(0, 2).map((leaf) => leaf && decodeName(leaf));
   const record = leaves[2] && decodeKeyRecord(leaves[2]);
   const operatorRecord = leaves[3] && decodeOperatorRecord(leaves[3]);
   const registry = leaves[4] ? Reader.whole(leaves[4], readRegistryMode) : genesisMode;

@@ -14,7 +14,7 @@ import { Reader, optional, short, u8 } from "./layout.js";
  */
 
 export const DEFAULT_ROLE = "default";
-export const [MAX_ROLE_BYTES, MAX_GRANTS, MAX_BOUND_BYTES] = [64, 256, 257];
+export const MAX_ROLE_BYTES = 64;
 /** The least budget of an operator. */
 export const OPERATOR_BUDGET = 64n << 20n;
 const DAY_MS = 86_400_000n;
@@ -23,8 +23,10 @@ const DAY_MS = 86_400_000n;
 export const applicationKey = (name) => concat(Uint8Array.of(0, 17), utf8(name));
 /** @param {string} name */
 export const roleKey = (name) => concat(Uint8Array.of(0, 18), utf8(name));
-/** @param {string} role @param {Grant} grant */
-export const grantKey = (role, grant) => concat(Uint8Array.of(0, 19), short(utf8(role)), encodeGrant(grant));
+/** The state keys of all grants begin with these bytes, and go on with their role and the grant. */
+export const GRANTS = Uint8Array.of(0, 19);
+/** @param {string} role */
+export const grantsKey = (role) => concat(GRANTS, short(utf8(role)));
 /** @param {Uint8Array} firstKey */
 export const clientRolesKey = (firstKey) => concat(Uint8Array.of(0, 20), firstKey);
 /** @param {Uint8Array} firstKey */

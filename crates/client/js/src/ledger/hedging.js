@@ -16,6 +16,8 @@ import { PATIENCE_MS } from "./gateway.js";
  */
 
 const HEDGE_MS = 300;
+/** A page can have megabytes, so a second gateway is asked later than for other reads. */
+export const LIST_HEDGE_MS = 1_000;
 /** The pause before gateways are asked again for a block that is on its way. It doubles each time. */
 export const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [200, 2_000];
 /** A gateway that has delivered a part of a long answer gets this long for the next. */

@@ -1,17 +1,18 @@
-// Lists of keys, topics and leases. They are one gateway's word: nothing proves an item, or that none is missing.
-import { InputError, ProofError } from "../errors.js";
-import { asBytes, compare, quoted, startsWith } from "../format/bytes.js";
+// Lists of keys, topics and leases, and of a contract's keys.
+import { InputError } from "../errors.js";
+import { asBytes, asU64, concat, quoted } from "../format/bytes.js";
 import { Reader } from "../format/layout.js";
-import { readLease } from "../format/leaves.js";
+import { appKey, decodeTopic, kvKey, leaseKey, readLease, readStored, topicKey } from "../format/leaves.js";
+import { leavesUnder, rowsOf } from "../format/page.js";
 import { withJson } from "../json-form.js";
 import { sleep } from "../wire/waiting.js";
-import { DELIVERING_HEDGE_MS } from "./hedging.js";
-import { checkEcho } from "./state.js";
+import { Pages, asLevel } from "./pages.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
-/** @import { KvEntry, ReadLocalResponse, TopicInfo } from "../wire/messages.js" */
+/** @import { Leaves } from "../format/page.js" */
 /** @import { CallOptions, Core } from "./core.js" */
 /** @import { Gateway } from "./gateway.js" */
+/** @import { ListLevel } from "./pages.js" */
 /**
  * @typedef {object} Items
  * @property {{ key: Uint8Array, value: Uint8Array | null, revision: { height: bigint, index: number },
@@ -19,23 +20,36 @@ import { checkEcho } from "./state.js";
  * @property {{ name: Uint8Array, length: bigint, hash: Uint8Array }} topics
  * @property {{ name: Uint8Array } & import("../format/leaves.js").Lease} leases
  */
+/** @typedef {{ key: Uint8Array, value: Uint8Array }} ContractEntry */
 /**
  * @template T
  * @typedef {object} Page
- * @property {T[]} items It can be empty although more follow, after many keys have expired.
+ * @property {T[]} items
  * @property {Uint8Array | null} next The `after` of the next page; null after the last one.
  * @property {bigint} height The page is from the state after this block.
- * @property {boolean} [mayBeNewer] Whether an agreed page may be from a later block than `height`.
+ * @property {bigint} timeMs
  * @property {number} gateway The index of the gateway that sent it.
  * @property {string[]} unproven
  */
-/** @typedef {{ prefix?: BytesLike, after?: BytesLike | null, limit?: number, values?: boolean }} PageOptions */
-/** @typedef {{ prefix: Uint8Array, after: Uint8Array | null, limit: number, withoutValues: boolean }} Scan */
+/**
+ * `at` is the `height` of the previous page, to go on in its state. Members keep that for a few minutes.
+ * @typedef {ListLevel & { prefix?: BytesLike, after?: BytesLike | null, limit?: number, values?: boolean,
+ *   at?: bigint | number }} PageOptions
+ */
+/**
+ * A listing yields all items, and reads up to 64 MiB ahead. With `pageSize`, it asks for only so many at a time. `limit`
+ * is another name for that, and does NOT end the list: for the first few items, call `page`.
+ * @typedef {CallOptions & ListLevel & { after?: BytesLike | null, pageSize?: number, limit?: number }} ListOptions
+ */
+/**
+ * A part of the state: the bytes with which its state keys begin, and how its rows become items.
+ * @template T
+ * @typedef {{ begin: Uint8Array, withoutValues?: boolean, item: (name: Uint8Array, leaf: Uint8Array) => T }} Space
+ */
 
 export const MAX_ITEMS = 1_000;
-// A page can have megabytes, so a second gateway is asked later than for other reads.
-export const LIST_HEDGE_MS = 1_000;
 const [BEHIND_LIMIT_MS, BEHIND_RETRY_MS] = [2_000, 50];
+const NO_NAME = new Uint8Array();
 
 /** @param {number} limit @param {number} most */
 export function asLimit(limit, most, what = "limit") {
@@ -43,17 +57,44 @@ export function asLimit(limit, most, what = "limit") {
   throw new InputError(`${what} must be a whole number from 1 to ${most}, not ${String(limit)}`);
 }
 
-/** @param {keyof Items} kind @param {PageOptions & { pageSize?: number }} options @returns {Scan} */
-export function asScan(kind, { prefix = "", after = null, limit = MAX_ITEMS, pageSize, values = false }) {
-  if (!["keys", "topics", "leases"].includes(kind)) {
-    throw new InputError(`the list must be "keys", "topics" or "leases", not ${quoted(kind)}`);
-  }
-  return {
-    prefix: asBytes(prefix, "the prefix"),
-    after: after === null ? null : asBytes(after, "after"),
-    limit: asLimit(pageSize ?? limit, MAX_ITEMS, pageSize === undefined ? "limit" : "pageSize"),
-    withoutValues: kind === "keys" && !values,
+/**
+ * @template {keyof Items} Kind
+ * @param {Kind} kind @param {boolean} values Whether keys come with their values.
+ * @returns {Space<Items[Kind]>}
+ */
+export function spaceOf(kind, values = false) {
+  /** @type {{ [Name in keyof Items]: Space<Items[Name]> }} */
+  const spaces = {
+    keys: {
+      begin: kvKey(NO_NAME),
+      withoutValues: !values,
+      item(key, leaf) {
+        const { value, revision, expiresMs } = Reader.whole(leaf, readStored);
+        return { key, value: values ? value : null, revision, expiresMs };
+      },
+    },
+    topics: { begin: topicKey(NO_NAME), item: (name, leaf) => ({ name, ...decodeTopic(leaf) }) },
+    leases: { begin: leaseKey(NO_NAME), item: (name, leaf) => ({ name, ...Reader.whole(leaf, readLease) }) },
   };
+  if (Object.hasOwn(spaces, kind)) return spaces[kind];
+  throw new InputError(`the list must be "keys", "topics" or "leases", not ${quoted(kind)}`);
+}
+
+/** @param {string} contract @returns {Space<ContractEntry>} */
+export const contractSpace = (contract) => ({
+  begin: appKey(contract, NO_NAME),
+  item: (key, value) => ({ key, value }),
+});
+
+/** @param {Space<unknown>} space @param {BytesLike} prefix @param {BytesLike | null} after @param {number} limit */
+function questionOf({ begin, withoutValues }, prefix, after, limit) {
+  const range = { after: after === null ? null : concat(begin, asBytes(after, "after")), limit, withoutValues };
+  return leavesUnder(concat(begin, asBytes(prefix, "the prefix")), range);
+}
+
+/** @template T @param {Pages} pages @param {Space<T>} space @param {import("../format/page.js").Page} page */
+function itemsOf(pages, { begin, item }, page) {
+  return pages.decode(page, () => rowsOf(page).map(({ key, leaf }) => item(key.subarray(begin.length), leaf)));
 }
 
 /**
@@ -72,70 +113,23 @@ export async function caughtUp(gateway, height, signal, ask) {
 
 /**
  * @template {keyof Items} Kind
- * @param {Core} core
- * @param {Kind} kind
- * @param {Scan} scan
- * @param {AbortSignal} signal
- * @param {{ atLeast?: bigint, previous?: Page<unknown> }} [from] The state of the previous page is asked for again.
+ * @param {Core} core @param {Kind} kind @param {PageOptions} options @param {AbortSignal} signal
  * @returns {Promise<Page<Items[Kind]>>}
  */
-export function readPage(core, kind, scan, signal, { atLeast = 0n, previous } = {}) {
-  /** @param {Gateway} gateway @param {AbortSignal} signal */
-  const ask = (gateway, signal) =>
-    caughtUp(gateway, atLeast, signal, async () => {
-      const check = (/** @type {ReadLocalResponse} */ page) => ({
-        ...checked(kind, scan, page),
-        gateway: gateway.index,
-        unproven: ["*"],
-      });
-      const request = { [kind]: scan, height: previous?.height, askedMs: BigInt(Date.now()) };
-      return core.ask(gateway, "ReadList", request, signal, ({ page }) => check(checkEcho(request, page)));
-    });
-  return fromHolder(core, ask, signal, previous);
-}
-
-/**
- * The first valid page. Only the gateway of the previous page holds its state, so that one gets more time.
- * @template T
- * @param {Core} core @param {(gateway: Gateway, signal: AbortSignal) => Promise<T>} ask @param {AbortSignal} signal
- * @param {Page<unknown>} [previous]
- */
-export function fromHolder(core, ask, signal, previous) {
-  const hedgeMs = previous ? DELIVERING_HEDGE_MS : LIST_HEDGE_MS;
-  return core.firstValid(ask, signal, { hedgeMs, prefer: previous && core.listed[previous.gateway] });
-}
-
-/**
- * @template {keyof Items} Kind
- * @param {Kind} kind @param {Scan} scan
- * @param {Pick<ReadLocalResponse, "entries" | "topics" | "more" | "next" | "height">} page
- */
-export function checked(kind, scan, page) {
-  const names = kind === "topics" ? page.topics.map((one) => one.topic) : page.entries.map((one) => one.key);
-  // Some queries take an empty `after` for the start of the list, and so repeat the empty name.
-  const skipped = scan.after?.length === 0 && names[0]?.length === 0 ? 1 : 0;
-  if (names.length > Math.max(scan.limit, 2)) throw new ProofError("its list has more items than requested");
-  if (!names.every((name) => startsWith(name, scan.prefix)))
-    throw new ProofError("it lists other names than requested");
-  const ordered = [...(scan.after && !skipped ? [scan.after] : []), ...names];
-  if (ordered.some((name, at) => at > 0 && compare(ordered[at - 1], name) >= 0)) {
-    throw new ProofError("its list is not in order");
+export async function readPage(core, kind, options, signal) {
+  const { prefix = "", after = null, limit = MAX_ITEMS, values, at } = options;
+  const [space, level] = [spaceOf(kind, values), asLevel(options)];
+  const question = questionOf(space, prefix, after, asLimit(limit, MAX_ITEMS));
+  const pages = new Pages(core, [question], level, { at: at === undefined ? null : asU64(at, "at") });
+  const items = [];
+  let goesOn = false;
+  for (let page; (page = await pages.next(signal)); goesOn = page.next.length > 0) {
+    items.push(...(await itemsOf(pages, space, page)));
   }
-  const last = names.at(-1) ?? page.next;
-  const next = !(page.more ?? last.length > 0) ? null : page.next.length > 0 ? page.next : last;
-  if (next && (compare(next, last) < 0 || (scan.after && compare(next, scan.after) <= 0))) {
-    throw new ProofError("its list does not advance");
-  }
-  const items = kind === "topics" ? page.topics.map(topicItem) : page.entries.map((one) => entryItem(kind, scan, one));
-  return { items: /** @type {Items[Kind][]} */ (items.slice(skipped)), next, height: page.height };
-}
-
-const topicItem = (/** @type {TopicInfo} */ { topic, length, hash }) => ({ name: topic, length, hash });
-
-/** @param {keyof Items} kind @param {Scan} scan @param {KvEntry} entry */
-function entryItem(kind, scan, { key, value, height, index, expiresMs }) {
-  if (kind === "leases") return { name: key, ...Reader.whole(value, readLease) };
-  return { key, value: scan.withoutValues ? null : value, revision: { height, index }, expiresMs };
+  /** @type {Items[keyof Items]} */
+  const last = items[items.length - 1];
+  const [next, { height, timeMs, gateway }] = [goesOn ? ("key" in last ? last.key : last.name) : null, pages.source];
+  return { items, next, height, timeMs, gateway: gateway.index, unproven: level.unproven };
 }
 
 /** @template T @param {AsyncIterable<T>} items */
@@ -146,46 +140,31 @@ export async function collected(items) {
 }
 
 /**
- * How a `Listing` gets its pages.
- * @template Item
- * @typedef {object} Pages
- * @property {(scan: Scan, signal: AbortSignal, from: { atLeast: bigint, previous?: Page<Item> }) => Promise<Page<Item>>} read
- * @property {string[]} unproven
- * @property {(signal: AbortSignal) => Promise<bigint>} [lowest] The lowest block to accept. By default the read index.
- */
-
-/**
- * @template {keyof Items} Kind
- * @param {Core} core @param {Kind} kind
- * @returns {Pages<Items[Kind]>}
- */
-export function reportedPages(core, kind) {
-  return { read: (scan, signal, from) => readPage(core, kind, scan, signal, from), unproven: ["*"] };
-}
-
-/**
- * A whole list, which is read page by page as the program iterates. It includes every write that was acknowledged
- * before the iteration began. The timeout applies to each page.
+ * A whole list, which is the state after one block. The timeout applies to each page. If the members no longer keep that
+ * state after the first item, the loop fails with the code Q0511.
  * @template Item
  * @template T
  */
 export class Listing {
-  /** The height of the newest state that a page came from. In an agreed list, pages may be newer. */
+  /** The block whose state the list shows, once a loop has begun. To follow the keys, watch from the next block. */
   height = 0n;
-  /** Whether all pages so far are from one state. A gateway holds it for 30 s between two pages. */
-  isSnapshot = true;
   #iterate;
 
   /**
-   * @param {Core} core
-   * @param {Pages<Item>} pages
-   * @param {Scan} scan
-   * @param {CallOptions} options
-   * @param {(item: Item) => T} pick
+   * @param {Core} core @param {Space<Item>} space @param {BytesLike} prefix @param {ListOptions} options
+   * @param {(item: Item, unproven: string[]) => T} pick
    */
-  constructor(core, pages, scan, options, pick) {
-    this.unproven = pages.unproven;
-    this.#iterate = () => this.#items(core, pages, scan, options, pick);
+  constructor(core, space, prefix, options, pick) {
+    const { after = null, limit, pageSize = limit } = options;
+    const size = pageSize === undefined ? 0 : asLimit(pageSize, MAX_ITEMS, pageSize === limit ? "limit" : "pageSize");
+    const [question, level] = [questionOf(space, prefix, after, size), asLevel(options)];
+    this.unproven = [...level.unproven];
+    const picked = {
+      ...space,
+      item: (/** @type {Uint8Array} */ name, /** @type {Uint8Array} */ leaf) =>
+        withJson(pick(space.item(name, leaf), level.unproven)),
+    };
+    this.#iterate = () => this.#items(core, new Pages(core, [question], level), picked, question, options);
     withJson(this);
   }
 
@@ -197,33 +176,27 @@ export class Listing {
     return collected(this.#iterate());
   }
 
-  /**
-   * @param {Core} core
-   * @param {Pages<Item>} pages
-   * @param {Scan} scan
-   * @param {CallOptions} options
-   * @param {(item: Item) => T} pick
-   */
-  async *#items(core, pages, scan, options, pick) {
-    const atLeast = await core.within(options, pages.lowest ?? ((signal) => core.readIndex.height(signal)));
-    /** @type {Page<Item> | undefined} */
-    let previous;
+  /** @param {Core} core @param {Pages} pages @param {Space<T>} space @param {Leaves} question @param {CallOptions} options */
+  async *#items(core, pages, space, question, options) {
+    let count = 0;
     // Empty pages share one timeout, or a gateway could send them for ever.
     const nextItems = async (/** @type {AbortSignal} */ signal) => {
-      do {
-        const asked = { ...scan, after: previous?.next ?? scan.after };
-        const page = await pages.read(asked, signal, { atLeast, previous });
-        const isSameState = page.height === previous?.height && !page.mayBeNewer && !previous.mayBeNewer;
-        this.isSnapshot = !previous || (this.isSnapshot && isSameState);
-        if (!previous || page.height > this.height) this.height = page.height;
-        previous = page;
-      } while (previous.next && previous.items.length === 0);
-      return previous;
+      for (let page; (page = await pages.next(signal));) {
+        this.height = pages.source.height;
+        const items = await itemsOf(pages, space, page);
+        if (items.length === 0) continue;
+        count += items.length;
+        const isFull = question.limit > 0 && count % question.limit === 0;
+        if (isFull && page.next.length > 0) pages.goOn({ ...question, from: page.next });
+        return items;
+      }
+      return null;
     };
-    for (;;) {
-      const { items, next } = await core.within(options, nextItems);
-      for (const item of items) yield withJson(pick(item));
-      if (!next) return;
+    for (let items; (items = await core.within(options, nextItems));) {
+      for (const item of items) {
+        options.signal?.throwIfAborted();
+        yield item;
+      }
     }
   }
 }

@@ -3,36 +3,26 @@ import { asU64 } from "../format/bytes.js";
 import { asPublicKey } from "../format/key-text.js";
 import { leaseBytes, topicBytes } from "../format/operations.js";
 import { CALL, READ, checkOptions } from "../format/options.js";
-import { agreedPages, wantsAgreement } from "./agreed.js";
 import { readBlock } from "./blocks.js";
 import { MAX_HEADERS, readHeaders } from "./headers.js";
-import { Listing, MAX_ITEMS, asLimit, asScan, reportedPages } from "./lists.js";
+import { Listing, MAX_ITEMS, asLimit, readPage, spaceOf } from "./lists.js";
+import { asLevel } from "./pages.js";
 import { cachedReader } from "./published.js";
-import { provenMembers, reportedAccess, reportedMembers, reportedStatus } from "./registry.js";
-import { asRoleName, provenApplications, provenRightsOf, provenRole, provenRoles } from "./roles.js";
+import { provenMembers, reportedMembers, reportedStatus } from "./registry.js";
+import { asRoleName, provenRightsOf, readApplications, readRole, readRoles } from "./roles.js";
+import { readAccess } from "./settings.js";
 import { provenLease, provenNames, provenRights, provenTopic } from "./values.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
 /** @import { CallOptions, Core } from "./core.js" */
 /** @import { Method, Request } from "./gateway.js" */
-/** @import { Items, PageOptions } from "./lists.js" */
-/** @import { AccessOptions } from "./registry.js" */
+/** @import { Items, ListOptions, PageOptions } from "./lists.js" */
+/** @import { ListFreshness, ListLevel } from "./pages.js" */
+/** @import { AccessOptions } from "./settings.js" */
 /** @import { Freshness } from "./state.js" */
 /** @typedef {Parameters<typeof asPublicKey>[0]} PublicKeyLike */
-/**
- * A `local` list or query is one gateway's word. An `agreed` one is true and current: f + 1 members have signed it.
- * @typedef {{ guarantee?: "local" | "agreed" }} ListGuarantee
- */
-/**
- * A listing yields all items, and asks for `pageSize` at a time. `limit` is another name for that, and does NOT end the
- * list: for the first few items, call `page` or leave the loop.
- * @typedef {CallOptions & Pick<PageOptions, "after" | "limit"> & { pageSize?: number } & ListGuarantee} ListOptions
- */
 
-const LIST = ["after", "limit", ...CALL];
-
-/** @template {keyof Items} Kind @param {Core} core @param {Kind} kind @param {ListGuarantee} options */
-const pagesOf = (core, kind, options) => (wantsAgreement(options, "local") ? agreedPages : reportedPages)(core, kind);
+const LIST = ["after", "limit", "guarantee", "since", ...CALL];
 
 export class LedgerReader {
   /** @param {Core} core */
@@ -146,19 +136,18 @@ export class LedgerReader {
   }
 
   /**
-   * A role with its budget and all its grants, proven. One that operators have never named is empty, except `default`.
+   * A role with its budget and all its grants. One that operators have never named is empty, except `default`.
    * @param {string} name
-   * @param {CallOptions & Freshness} [options]
+   * @param {CallOptions & ListFreshness} [options]
    */
   async role(name, options = {}) {
     checkOptions(options, READ);
-    return this.core.result(options, (signal) => provenRole(this.core, asRoleName(name), options, signal));
+    return this.core.result(options, (signal) => readRole(this.core, asRoleName(name), asLevel(options), signal));
   }
 
   /**
-   * All roles in the order of their names, or `limit` of those behind the name `after`. Each is proven, but a gateway
-   * could leave one out.
-   * @param {CallOptions & Freshness & { after?: string | null, limit?: number }} [options]
+   * All roles in the order of their names, or `limit` of those behind the name `after`.
+   * @param {CallOptions & ListFreshness & { after?: string | null, limit?: number }} [options]
    */
   async roles(options = {}) {
     checkOptions(options, ["after", "limit", ...READ]);
@@ -167,17 +156,16 @@ export class LedgerReader {
       after: after === null ? "" : asRoleName(after),
       limit: limit === undefined ? Infinity : asLimit(limit, MAX_ITEMS),
     };
-    return this.core.result(options, (signal) => provenRoles(this.core, range, options, signal));
+    return this.core.result(options, (signal) => readRoles(this.core, range, asLevel(options), signal));
   }
 
   /**
-   * The ledger's `applications`, proven: that of the genesis, and then those that operators have added. Contracts
-   * are among them, and a gateway could leave one out.
-   * @param {CallOptions & Freshness} [options]
+   * The ledger's `applications`: that of the genesis, and then those that operators have added, contracts included.
+   * @param {CallOptions & ListFreshness} [options]
    */
   async applications(options = {}) {
     checkOptions(options, READ);
-    return this.core.result(options, (signal) => provenApplications(this.core, options, signal));
+    return this.core.result(options, (signal) => readApplications(this.core, asLevel(options), signal));
   }
 
   /**
@@ -214,31 +202,24 @@ export class LedgerReader {
   }
 
   /**
-   * One page of a list, by default as one gateway reports it.
+   * One page of a list.
    * @template {keyof Items} Kind
    * @param {Kind} kind
-   * @param {CallOptions & PageOptions & ListGuarantee} [options]
+   * @param {CallOptions & PageOptions} [options]
    */
   async page(kind, options = {}) {
-    checkOptions(options, ["prefix", "values", "guarantee", ...LIST]);
-    const [scan, { read, lowest }] = [asScan(kind, options), pagesOf(this.core, kind, options)];
-    return this.core.result(options, async (signal) => read(scan, signal, { atLeast: (await lowest?.(signal)) ?? 0n }));
+    checkOptions(options, ["prefix", "values", "at", ...LIST]);
+    return this.core.result(options, (signal) => readPage(this.core, kind, options, signal));
   }
 
   /**
-   * The keys with a prefix, in order; by default as reported.
+   * The keys with a prefix, in order.
    * @param {BytesLike} [prefix]
    * @param {ListOptions} [options]
    */
   keys(prefix = "", options = {}) {
-    checkOptions(options, ["pageSize", "guarantee", ...LIST]);
-    return new Listing(
-      this.core,
-      pagesOf(this.core, "keys", options),
-      asScan("keys", { ...options, prefix }),
-      options,
-      (item) => item.key,
-    );
+    checkOptions(options, ["pageSize", ...LIST]);
+    return new Listing(this.core, spaceOf("keys"), prefix, options, (item) => item.key);
   }
 
   /**
@@ -247,30 +228,22 @@ export class LedgerReader {
    * @param {ListOptions} [options]
    */
   items(prefix = "", options = {}) {
-    checkOptions(options, ["pageSize", "guarantee", ...LIST]);
-    const scan = asScan("keys", { ...options, prefix, values: true });
-    const pages = pagesOf(this.core, "keys", options);
-    return new Listing(this.core, pages, scan, options, (item) => ({
+    checkOptions(options, ["pageSize", ...LIST]);
+    return new Listing(this.core, spaceOf("keys", true), prefix, options, (item, unproven) => ({
       ...item,
       value: item.value ?? new Uint8Array(),
-      unproven: [...pages.unproven],
+      unproven: [...unproven],
     }));
   }
 
   /**
-   * The names of the topics with a prefix; by default as reported.
+   * The names of the topics with a prefix.
    * @param {BytesLike} [prefix]
    * @param {ListOptions} [options]
    */
   topics(prefix = "", options = {}) {
-    checkOptions(options, ["pageSize", "guarantee", ...LIST]);
-    return new Listing(
-      this.core,
-      pagesOf(this.core, "topics", options),
-      asScan("topics", { ...options, prefix }),
-      options,
-      (item) => item.name,
-    );
+    checkOptions(options, ["pageSize", ...LIST]);
+    return new Listing(this.core, spaceOf("topics"), prefix, options, (item) => item.name);
   }
 
   /**
@@ -283,12 +256,12 @@ export class LedgerReader {
   }
 
   /**
-   * The settings, and one page of a list, as reported.
-   * @param {CallOptions & AccessOptions} [options]
+   * The settings, and one page of a list.
+   * @param {CallOptions & AccessOptions & ListLevel} [options]
    */
   async access(options = {}) {
     checkOptions(options, ["list", "name", ...LIST]);
-    return this.core.result(options, async (signal) => reportedAccess(this.core, options, signal));
+    return this.core.result(options, async (signal) => readAccess(this.core, options, signal));
   }
 
   /**

@@ -43,18 +43,10 @@ import { askLocal, readState } from "./state.js";
 const ABSENT = { value: null, revision: null, expiresMs: null };
 
 /** @param {Core} core @param {Read | null} read @param {Freshness} freshness */
-export function placeOf(core, read, { guarantee = "current" }) {
+function placeOf(core, read, { guarantee = "current" }) {
   const { height, timeMs } = read?.state.header ?? { height: 0n, timeMs: core.trust.genesis.createdMs };
   const { signers, silentMs } = read ?? { signers: [], silentMs: 0n };
   return { guarantee, height, timeMs, signers, silentMs, unproven: ["silentMs"] };
-}
-
-/**
- * Like `placeOf`, for proven items of which a gateway could leave one out.
- * @param {Core} core @param {Read | null} read @param {Freshness} freshness
- */
-export function placeOfList(core, read, freshness) {
-  return { ...placeOf(core, read, freshness), unproven: ["silentMs", "completeness"] };
 }
 
 /** @param {Core} core @param {Uint8Array} stateKey @param {Freshness} freshness @param {AbortSignal} signal */

@@ -3,12 +3,11 @@
 import { InputError, ReadDeniedError, RemovedError } from "../errors.js";
 import { concat, equal } from "../format/bytes.js";
 import { Reader } from "../format/layout.js";
-import { agree, lowestHeight } from "../ledger/agreed.js";
 import { readBlock } from "../ledger/blocks.js";
 import { readHeaders } from "../ledger/headers.js";
 import { askLocal, proveState } from "../ledger/state.js";
 import { provenRights, provenValue } from "../ledger/values.js";
-import { entries } from "../streams/entries.js";
+import { authoredEntry } from "../streams/entries.js";
 import { KeyHistory } from "../streams/history.js";
 import { progress } from "../wire/waiting.js";
 
@@ -125,19 +124,6 @@ async function indexOf(core, topic, stored, signal) {
 }
 
 /**
- * A receipt proves the entry. If that is out of reach, f + 1 members sign it.
- * @param {Core} core @param {Uint8Array} topic @param {bigint} from @param {AbortSignal} signal
- */
-async function provenEntry(core, topic, from, signal) {
-  for await (const entry of entries(core, topic, { from, signal })) {
-    if (entry.unproven.length === 0) return entry;
-    break;
-  }
-  const asked = { topicEntries: { topic, from, limit: 1 } };
-  return (await agree(core, asked, await lowestHeight(core, signal), signal)).answer.topicEntries.at(0);
-}
-
-/**
  * @param {Core} core @param {Place} place @param {Uint8Array} stored @param {bigint | null} index
  * @param {AbortSignal} signal
  * @returns {Promise<Write | null>}
@@ -145,7 +131,7 @@ async function provenEntry(core, topic, from, signal) {
 async function pastWrite(core, { kind, name }, stored, index, signal) {
   if (kind === "topic") {
     const at = index ?? (await indexOf(core, name, stored, signal));
-    const entry = at === null ? null : await provenEntry(core, name, at, signal);
+    const entry = at === null ? null : await authoredEntry(core, name, at, signal);
     return entry && equal(entry.entry, stored) ? entry : null;
   }
   for await (const write of new KeyHistory(core, name, { signal })) {

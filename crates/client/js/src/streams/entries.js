@@ -8,9 +8,11 @@ import { InputError, ProofError } from "../errors.js";
 import { asU64, equal } from "../format/bytes.js";
 import { decodeTopic, topicAfter } from "../format/leaves.js";
 import { topicBytes } from "../format/operations.js";
+import { decodeEntry, rowsOf } from "../format/page.js";
 import { withJson } from "../json-form.js";
 import { conclusion, isAgreed, saysOnItsWay, saysReadDenied, saysRemoved } from "../ledger/failures.js";
 import { MAX_ITEMS, collected } from "../ledger/lists.js";
+import { Pages, asLevel } from "../ledger/pages.js";
 import { provenTopic } from "../ledger/values.js";
 import { progress } from "../wire/waiting.js";
 import { Appends, RUN_BYTES, listedPage } from "./appends.js";
@@ -23,16 +25,14 @@ import { Pace } from "./pace.js";
 /** @import { Gateway } from "../ledger/gateway.js" */
 /** @import { TopicEntry } from "../wire/messages.js" */
 /**
- * An entry of a topic. `unproven` names the fields that are a gateway's word, and `isProven` says that `entry` is not
- * among them.
- * @typedef {TopicEntry & { isProven: boolean, unproven: readonly string[] }} Entry
+ * An entry of a topic. Its bytes are proven, and `unproven` names the fields that are a gateway's word.
+ * @typedef {TopicEntry & { unproven: readonly string[] }} Entry
  */
 /** @typedef {CallOptions & { from?: bigint | number, authors?: boolean }} EntryOptions */
 /** @typedef {{ before: Topic, after: Topic, bytes: number }} Run */
 
 const NOTHING = Object.freeze(/** @type {string[]} */ ([]));
 const AUTHOR = Object.freeze(["txid", "height", "sender"]);
-const AUTHOR_AND_ENTRY = Object.freeze([...AUTHOR, "entry"]);
 
 /**
  * @param {bigint} index @param {Uint8Array} entry @param {Pick<TopicEntry, "txid" | "height" | "sender">} author
@@ -40,7 +40,7 @@ const AUTHOR_AND_ENTRY = Object.freeze([...AUTHOR, "entry"]);
  * @returns {Entry}
  */
 function entryOf(index, entry, { txid, height, sender }, unproven) {
-  return withJson({ index, entry, txid, height, sender, isProven: unproven !== AUTHOR_AND_ENTRY, unproven });
+  return withJson({ index, entry, txid, height, sender, unproven });
 }
 
 /** @param {Core} core @param {BytesLike} name @param {EntryOptions} options */
@@ -57,6 +57,19 @@ export function entries(core, name, options) {
     }
   }
   return { toArray: () => collected(read()), [Symbol.asyncIterator]: read };
+}
+
+/**
+ * One entry with its proven author, or null if the topic is shorter. If no receipt is in reach, f + 1 members sign it.
+ * @param {Core} core @param {Uint8Array} topic @param {bigint} index @param {AbortSignal} signal
+ */
+export async function authoredEntry(core, topic, index, signal) {
+  const leaf = await provenTopic(core, topic, {}, signal);
+  if (index >= leaf.length) return null;
+  const proven = await new Reading(core, topic, leaf, { signal }).byReceipt(index);
+  if (proven) return proven;
+  const page = await new Pages(core, [{ topic, from: index, limit: 1 }], asLevel({ since: leaf.height })).next(signal);
+  return (page && rowsOf(page).map(decodeEntry).at(0)) ?? null;
 }
 
 /** One pass over a topic, as it was after one block. */
@@ -88,10 +101,18 @@ class Reading {
         next += BigInt(result.found.length);
       } else {
         const end = result ? await this.#endOfUnprovable(next, result.failures) : length;
-        yield* from === 0n ? this.#hashed(next, end) : this.#listed(next, end);
+        yield* this.#hashed(next, end);
         next = end;
       }
     }
+  }
+
+  /** Null if the entry has no receipt that the client may read. @param {bigint} index */
+  async byReceipt(index) {
+    const result = await this.#prove(index, index + 1n);
+    if ("found" in result) return entryOf(index, result.found[0].value, result.found[0].by, NOTHING);
+    if ([saysReadDenied, saysRemoved].some((says) => this.#isUnprovable(result.failures, says))) return null;
+    throw conclusion(result.failures, this.#core.gateways.length, this.#core.faults);
   }
 
   /** @param {bigint} from @param {bigint} end */
@@ -151,15 +172,6 @@ class Reading {
       else high = middle;
     }
     return low;
-  }
-
-  /** @param {bigint} from @param {bigint} end */
-  async *#listed(from, end) {
-    while (from < end) {
-      const { topicEntries } = await this.#firstValid((gateway, signal) => this.#page(gateway, from, end, signal));
-      yield topicEntries.map((one) => entryOf(one.index, one.entry, one, AUTHOR_AND_ENTRY));
-      from += BigInt(topicEntries.length);
-    }
   }
 
   /** @param {bigint} from @param {bigint} end */

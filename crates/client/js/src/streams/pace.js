@@ -3,8 +3,8 @@
 // The read stays with a gateway while it delivers. But that one could drip entries. So if it takes too long for a
 // page's worth, it gets rivals, and the next step goes to another. The time then doubles, since the link may be slow.
 
-import { DELIVERING_HEDGE_MS, race } from "../ledger/hedging.js";
-import { LIST_HEDGE_MS, MAX_ITEMS } from "../ledger/lists.js";
+import { DELIVERING_HEDGE_MS, LIST_HEDGE_MS, race } from "../ledger/hedging.js";
+import { MAX_ITEMS } from "../ledger/lists.js";
 
 /** @import { Core } from "../ledger/core.js" */
 /** @import { Gateway } from "../ledger/gateway.js" */

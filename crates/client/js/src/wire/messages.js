@@ -40,6 +40,10 @@
  * @typedef {{ height: bigint, blockTimeMs: bigint, entries: KvEntry[], topics: TopicInfo[], topicEntries: TopicEntry[],
  *   session: Session | null, silentMs: bigint, askedMs: bigint, more: boolean | null, next: Uint8Array,
  *   }} ReadLocalResponse
+ * @typedef {{ questions: Uint8Array[], atLeast: bigint, anchor: bigint | null, local: boolean, }} PagesRequest
+ * @typedef {{ height: bigint, blockTimeMs: bigint, headerHash: Uint8Array, epoch: bigint, pages: Page[],
+ *   silentMs: bigint, }} Pages
+ * @typedef {{ rows: Uint8Array, next: Uint8Array, votes: Vote[], }} Page
  * @typedef {{ keys: KvScan | null, topics: TopicPage | null, leases: KvScan | null, expiring: ExpiringSince | null,
  *   app: AppScan | null, height: bigint, askedMs: bigint, }} ReadListRequest
  * @typedef {{ keys: KvExpiring | null, height: bigint, blockTimeMs: bigint, }} ExpiringSince
@@ -122,13 +126,6 @@
  * @typedef {{ text: string, }} Genesis
  * @typedef {{ name: string, payload: Uint8Array, atLeast: bigint, }} QueryContractRequest
  * @typedef {{ height: bigint, blockTimeMs: bigint, reason: number, output: Uint8Array, fuel: bigint, }} ContractAnswer
- * @typedef {{ question: Uint8Array, atLeast: bigint, }} ReadSignedRequest
- * @typedef {{ nonce: Uint8Array, keys: KvScan | null, topics: TopicPage | null, leases: KvScan | null,
- *   app: AppScan | null, topicEntries: TopicRead | null, call: Call | null, }} Question
- * @typedef {{ contract: string, payload: Uint8Array, sender: Uint8Array, }} Call
- * @typedef {{ answer: Uint8Array, member: number, epoch: bigint, height: bigint, signature: Uint8Array, }} SignedAnswer
- * @typedef {{ entries: KvEntry[], topics: TopicInfo[], topicEntries: TopicEntry[], more: boolean, next: Uint8Array,
- *   noContract: boolean, reason: number, output: Uint8Array, }} Answer
  * @typedef {{ name: string, }} GetContractCallsRequest
  * @typedef {{ committed: bigint, failed: bigint, fuel: bigint, recent: ContractCall[], }} ContractCalls
  * @typedef {{ txid: Uint8Array, height: bigint, index: number, committed: boolean, fuel: bigint, }} ContractCall
@@ -138,24 +135,24 @@
  *   GetMarkRequest: GetMarkRequest, RelayMarkRequest: RelayMarkRequest, Mark: Mark, Header: Header,
  *   Certificate: Certificate, Vote: Vote, ReadLocalRequest: ReadLocalRequest, KvList: KvList, KvKeys: KvKeys,
  *   KvScan: KvScan, TopicRead: TopicRead, TopicList: TopicList, TopicPage: TopicPage, KvExpiring: KvExpiring,
- *   SessionQuery: SessionQuery, ReadLocalResponse: ReadLocalResponse, ReadListRequest: ReadListRequest,
- *   ExpiringSince: ExpiringSince, AppScan: AppScan, ListPage: ListPage, KvEntry: KvEntry, TopicInfo: TopicInfo,
- *   TopicEntry: TopicEntry, Session: Session, GetBlockRequest: GetBlockRequest, SubscribeRequest: SubscribeRequest,
- *   Block: Block, BlockTransaction: BlockTransaction, GetHeadersRequest: GetHeadersRequest, Headers: Headers,
- *   CertifiedHeader: CertifiedHeader, GetHandoversRequest: GetHandoversRequest, Handovers: Handovers,
- *   Handover: Handover, GetMembersRequest: GetMembersRequest, Members: Members, Proposal: Proposal,
- *   GetAccessRequest: GetAccessRequest, AccessPage: AccessPage, Access: Access, AccessRole: AccessRole, Grant: Grant,
- *   ClientRights: ClientRights, AccessClient: AccessClient, AccessOperator: AccessOperator,
- *   GetStatusRequest: GetStatusRequest, Status: Status, History: History, BlockRange: BlockRange, Alarm: Alarm,
- *   PairStatus: PairStatus, Predecessor: Predecessor, ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus,
- *   TwoResults: TwoResults, Side: Side, PeerStatus: PeerStatus, Traffic: Traffic, GetWaitsRequest: GetWaitsRequest,
- *   Waits: Waits, SlotWait: SlotWait, ViewChangeWait: ViewChangeWait, MembersWait: MembersWait,
- *   SuspicionOf: SuspicionOf, TimerLeft: TimerLeft, LinkState: LinkState, GetActivityRequest: GetActivityRequest,
- *   Activity: Activity, SeenStatement: SeenStatement, ViewEvent: ViewEvent, Limits: Limits,
- *   GetGenesisRequest: GetGenesisRequest, Genesis: Genesis, QueryContractRequest: QueryContractRequest,
- *   ContractAnswer: ContractAnswer, ReadSignedRequest: ReadSignedRequest, Question: Question, Call: Call,
- *   SignedAnswer: SignedAnswer, Answer: Answer, GetContractCallsRequest: GetContractCallsRequest,
- *   ContractCalls: ContractCalls, ContractCall: ContractCall, }} Messages
+ *   SessionQuery: SessionQuery, ReadLocalResponse: ReadLocalResponse, PagesRequest: PagesRequest, Pages: Pages,
+ *   Page: Page, ReadListRequest: ReadListRequest, ExpiringSince: ExpiringSince, AppScan: AppScan, ListPage: ListPage,
+ *   KvEntry: KvEntry, TopicInfo: TopicInfo, TopicEntry: TopicEntry, Session: Session, GetBlockRequest: GetBlockRequest,
+ *   SubscribeRequest: SubscribeRequest, Block: Block, BlockTransaction: BlockTransaction,
+ *   GetHeadersRequest: GetHeadersRequest, Headers: Headers, CertifiedHeader: CertifiedHeader,
+ *   GetHandoversRequest: GetHandoversRequest, Handovers: Handovers, Handover: Handover,
+ *   GetMembersRequest: GetMembersRequest, Members: Members, Proposal: Proposal, GetAccessRequest: GetAccessRequest,
+ *   AccessPage: AccessPage, Access: Access, AccessRole: AccessRole, Grant: Grant, ClientRights: ClientRights,
+ *   AccessClient: AccessClient, AccessOperator: AccessOperator, GetStatusRequest: GetStatusRequest, Status: Status,
+ *   History: History, BlockRange: BlockRange, Alarm: Alarm, PairStatus: PairStatus, Predecessor: Predecessor,
+ *   ApplicationPanic: ApplicationPanic, RulesStatus: RulesStatus, TwoResults: TwoResults, Side: Side,
+ *   PeerStatus: PeerStatus, Traffic: Traffic, GetWaitsRequest: GetWaitsRequest, Waits: Waits, SlotWait: SlotWait,
+ *   ViewChangeWait: ViewChangeWait, MembersWait: MembersWait, SuspicionOf: SuspicionOf, TimerLeft: TimerLeft,
+ *   LinkState: LinkState, GetActivityRequest: GetActivityRequest, Activity: Activity, SeenStatement: SeenStatement,
+ *   ViewEvent: ViewEvent, Limits: Limits, GetGenesisRequest: GetGenesisRequest, Genesis: Genesis,
+ *   QueryContractRequest: QueryContractRequest, ContractAnswer: ContractAnswer,
+ *   GetContractCallsRequest: GetContractCallsRequest, ContractCalls: ContractCalls, ContractCall: ContractCall,
+ *   }} Messages
  */
 
 export {};

@@ -26,7 +26,6 @@ const decided = (whole) =>
   ["refused", "unknown"].includes(whole.kind)
     ? { error: whole.code, text: whole.why, traits: whole.isReadDenied ? ["denied"] : [] }
     : both(whole, () => whole.code ?? whole.kind);
-const AGREED = { guarantee: "agreed" };
 const pair = (one) => [one.key, one.value].map((bytes) => new TextDecoder().decode(bytes));
 const written = (one) => [fromUtf8(one.value), hex(one.sender)];
 const number = (big) => (big === null ? null : Number(big));
@@ -56,9 +55,9 @@ async function listed(list, gist) {
   return both({ items, unproven: list.unproven, ended: list.ended }, () => items.map(gist));
 }
 
-async function agreed(list, gist) {
+async function paged(list, gist) {
   const found = await listed(list, gist);
-  return { ...found, whole: { ...found.whole, height: Number(list.height), isSnapshot: list.isSnapshot } };
+  return { ...found, whole: { ...found.whole, height: Number(list.height) } };
 }
 
 /** The other calls work without the package's optional peers. */
@@ -75,19 +74,12 @@ const calls = {
   outcome: async (ledger, txid) => decided(await ledger.outcome(txid)),
   get: async (ledger, key, guarantee, atLeast) =>
     both(await ledger.get(key, { guarantee, atLeast }), (one) => fromUtf8(one.value)),
-  list: (ledger, prefix) => listed(ledger.items(prefix), pair),
-  agreed_list: (ledger, prefix) => agreed(ledger.items(prefix, AGREED), pair),
-  agreed_keys: (ledger, name) => agreed(ledger.contract(name).keys("", AGREED), pair),
-  agreed_topics: (ledger, prefix) => agreed(ledger.topics(prefix, AGREED), fromUtf8),
-  async agreed_query(ledger, name, payload) {
-    try {
-      return both(await ledger.contract(name).query(payload, AGREED), ({ output }) => [true, hex(output)]);
-    } catch (error) {
-      if (!(error instanceof QueryFailedError)) throw error;
-      return both(error.answer, ({ output }) => [false, hex(output)]);
-    }
+  list: (ledger, prefix, guarantee) => paged(ledger.items(prefix, { guarantee }), pair),
+  async first_keys(ledger, prefix, limit) {
+    const page = await ledger.page("keys", { prefix, limit, values: true });
+    return both({ ...page.toJSON(), height: Number(page.height) }, () => page.items.map(pair));
   },
-  topics: (ledger) => listed(ledger.topics(), fromUtf8),
+  topics: (ledger, prefix) => paged(ledger.topics(prefix), fromUtf8),
   entries: async (ledger, topic, from) =>
     each(await first(ledger.entries(topic, { from })), (one) => [fromUtf8(one.entry), hex(one.sender)]),
   history: (ledger, key, downTo) => listed(ledger.history(key, { downTo }), written),
@@ -117,8 +109,15 @@ const calls = {
   proposals: async (ledger) => both(await ledger.access({ list: "proposals" })),
   members: async (ledger) => both(await ledger.members()),
   contracts: async (ledger) => both(await ledger.contracts()),
-  query: async (ledger, name) => both(await ledger.contract(name).query("x")),
-  contract_keys: (ledger, name) => listed(ledger.contract(name).keys(), () => null),
+  async query(ledger, name, payload, guarantee) {
+    try {
+      return both(await ledger.contract(name).query(payload, { guarantee }), ({ output }) => [true, hex(output)]);
+    } catch (error) {
+      if (!(error instanceof QueryFailedError)) throw error;
+      return both(error.answer, ({ output }) => [false, hex(output)]);
+    }
+  },
+  contract_keys: (ledger, name) => paged(ledger.contract(name).keys(), pair),
   async recent_calls(ledger, name) {
     const { unprovenFields, ...found } = await ledger.contract(name).recentCalls();
     return both({ ...found, unproven: unprovenFields });

@@ -77,7 +77,7 @@ export async function roles(sdk, file, expect) {
   const keys = [
     format.applicationKey("kv"),
     format.roleKey(role),
-    format.grantKey(role, grant),
+    Uint8Array.of(...format.grantsKey(role), ...format.encodeGrant(grant)),
     format.clientRolesKey(key),
     format.usageKey(key),
   ];

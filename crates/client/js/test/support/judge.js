@@ -3,6 +3,7 @@ import { concat, utf8 } from "../../src/format/bytes.js";
 import { tag, u8, u16, u32, u64 } from "../../src/format/layout.js";
 import * as leaves from "../../src/format/leaves.js";
 import { MerklePath, merkleRoot } from "../../src/format/merkle.js";
+import { pageBytes, questionBytes, rowsOf } from "../../src/format/page.js";
 import { sha256 } from "../../src/format/sha256.js";
 import { verifyClient, verifyStrict } from "../../src/format/signatures.js";
 import { leafHash, nodeHash, placeOf } from "../../src/format/state-tree.js";
@@ -212,6 +213,23 @@ async function state({ fromHex }, file, expect) {
   );
 }
 
+async function pages({ fromHex }, file, expect) {
+  const list = { prefix: leaves.kvKey(utf8("")), from: leaves.kvKey(utf8("k")) };
+  const questions = [
+    { ...list, limit: 1, withoutValues: false },
+    { ...list, limit: 0, withoutValues: true },
+    { nonce: filled(0xb1), sender: filled(0xb2), contract: "tokens", payload: utf8("{}") },
+  ];
+  const signers = { ledger: fromHex(file.ledger), epoch: BigInt(file.epoch) };
+  const anchor = { height: file.height, blockTimeMs: file.time_ms, headerHash: fromHex(file.header_hash) };
+  for (const [at, { what, question, rows, next, signed_bytes: signed }] of file.pages.entries()) {
+    const page = { rows: fromHex(rows), next: fromHex(next) };
+    await expect(`${what}, its question`, () => questionBytes(questions[at]), question);
+    await expect(what, () => pageBytes(signers, anchor, fromHex(question), page), signed);
+    if (at < 2) await expect(`${what}, its keys`, () => rowsOf(page).map(({ key }) => key), [list.from]);
+  }
+}
+
 const JUDGES = {
   "approvals.json": approvals,
   "blocks.json": blocks,
@@ -220,6 +238,7 @@ const JUDGES = {
   "genesis.json": genesis,
   "genesis-3.json": genesis,
   "merkle.json": merkle,
+  "pages.json": pages,
   "pair.json": pair,
   "receipts.json": (sdk, file, expect) => proofs(sdk, file, expect, ["receipt", "receipts"]),
   "results.json": results,

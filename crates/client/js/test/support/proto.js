@@ -2,9 +2,8 @@
 import { readFileSync } from "node:fs";
 
 const PROTO = new URL("../../../../../proto/quorate/v1/ledger.proto", import.meta.url);
-const UNUSED = /^(SubmitStream|GetReady|DeclareRules|PutRaiseProposal|GetRaiseProposals|GetState|GetStateSlice)$/;
-// The messages that others carry as bytes.
-const ENCODED = ["Question", "Answer"];
+const UNUSED =
+  /^(SubmitStream|GetReady|DeclareRules|PutRaiseProposal|GetRaiseProposals|GetState|GetStateSlice|ReadSigned)$/;
 const SCALARS = {
   bytes: "Uint8Array",
   string: "string",
@@ -37,7 +36,7 @@ function parse(text) {
     }
     if (line.endsWith("}")) open.pop();
   }
-  const used = new Set([...[...methods.values()].flat(), ...ENCODED]);
+  const used = new Set([...methods.values()].flat());
   for (const field of [...messages.values()].flat()) if (enums.has(field.type)) field.type = "uint32";
   for (const name of used) for (const { type } of messages.get(name)) if (!(type in SCALARS)) used.add(type);
   return { methods, messages: [...messages].filter(([name]) => used.has(name)) };

@@ -68,8 +68,9 @@ export async function read(ledger: Ledger, signal: AbortSignal): Promise<Change[
 export async function agreed(ledger: Ledger): Promise<Uint8Array> {
   for await (const { value } of ledger.items("seat/", { guarantee: "agreed" })) value satisfies Uint8Array;
   for await (const { value } of ledger.contract("c").keys("", { guarantee: "agreed" })) value satisfies Uint8Array;
-  // @ts-expect-error Nothing proves a list.
-  ledger.topics("", { guarantee: "proven" });
+  // @ts-expect-error No transaction lists.
+  ledger.topics("", { guarantee: "ordered" });
+  (await ledger.page("leases", { guarantee: "local" })).items[0].fence satisfies bigint;
   return (await ledger.contract("c").query("x", { guarantee: "agreed" })).output;
 }
 

@@ -1,8 +1,8 @@
-//! The records of contracts, and the parts of their modules. All that is read here is proven.
+//! The records of contracts, and the parts of their modules.
 
 use super::Access;
 use super::proven::own_key;
-use crate::checks::{MAX_KEYS, at_most, check_application, invalid};
+use crate::checks::{at_most, check_application, invalid};
 use crate::error::{ClientError, Error};
 use quorate_crypto::sha256;
 use quorate_types::contracts::{
@@ -22,31 +22,18 @@ impl Access<'_> {
     /// Fails in the same cases as [`Access::newest`].
     pub async fn contract(&self, name: &str) -> Result<Option<ContractRecord>, ClientError> {
         check_application(name)?;
-        Ok(self.contracts_among(&[name.to_owned()]).await?.pop().map(|(_, record)| record))
+        let key = RoleKey::Application(name).to_bytes();
+        let read = self.leaves(&[own_key(&key)], self.floor().await?).await?;
+        Ok(read.values[0].as_deref().and_then(|leaf| ContractRecord::from_bytes(leaf).ok()))
     }
 
-    /// Returns the contracts, sorted by name. The list is as complete as that of [`Access::applications`].
+    /// Returns the contracts, sorted by name.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Access::newest`].
+    /// Fails in the same cases as [`Access::clients`].
     pub async fn contracts(&self) -> Result<Vec<(String, ContractRecord)>, ClientError> {
-        let access = self.since(self.floor().await?);
-        access.contracts_among(&access.applications().await?).await
-    }
-
-    async fn contracts_among(&self, names: &[String]) -> Result<Vec<(String, ContractRecord)>, ClientError> {
-        let (height, mut found) = (self.floor().await?, Vec::new());
-        for some in names.chunks(MAX_KEYS) {
-            let keys: Vec<_> = some.iter().map(|name| RoleKey::Application(name).to_bytes()).collect();
-            let keys: Vec<_> = keys.iter().map(|key| own_key(key)).collect();
-            let leaves = some.iter().zip(self.leaves(&keys, height).await?.values);
-            found.extend(
-                leaves.filter_map(|(name, leaf)| {
-                    Some((name.clone(), ContractRecord::from_bytes(&leaf?).ok()?))
-                }),
-            );
-        }
-        Ok(found)
+        let all = self.application_listing().await?.0;
+        Ok(all.into_iter().filter_map(|(name, record)| Some((name, record?))).collect())
     }
 
     /// Stores the module `wasm` in the ledger, and returns what a proposal must name. Skips the parts that

@@ -42,12 +42,19 @@ pub struct Membership {
     pub proposals: Vec<(TransactionId, Pending)>,
     /// What backs this answer.
     pub evidence: Evidence,
+    /// Whether members have signed the list of proposals.
+    is_complete: bool,
 }
 
 impl Membership {
-    /// What is only the word of gateways: the `completeness` of the proposals, or `*` for all.
+    /// What is only the word of gateways: `*` for all, or the `completeness` of the proposals if too few members
+    /// could sign their list.
     pub fn unproven(&self) -> &'static [&'static str] {
-        if self.evidence == Evidence::Proof { &["completeness"] } else { &["*"] }
+        match self.evidence {
+            Evidence::Proof if self.is_complete => &[],
+            Evidence::Proof => &["completeness"],
+            _ => &["*"],
+        }
     }
 
     /// The members to which a pending change will apply. The ledger makes no change while another one
@@ -81,6 +88,16 @@ impl Access<'_> {
                 Err(_) => return self.reported_membership().await,
             };
             let mut found = self.proven_members(height).await?;
+            let signed = Access { is_local: false, ..self.since(found.height.get()).without_retries() };
+            if let Ok(rows) = signed.rows(&[&StateKey::PROPOSALS]).await {
+                for (id, leaf) in rows.under(&StateKey::PROPOSALS) {
+                    let id = TransactionId(id.try_into().map_err(|_| unreadable())?);
+                    let pending = Pending::from_bytes(leaf).map_err(|_| unreadable())?;
+                    found.proposals.extend((rows.time <= pending.until).then_some((id, pending)));
+                }
+                return Ok(Membership { is_complete: true, ..found });
+            }
+            // Operators need the members most in an outage. So gateways name the proposals, and proofs confirm them.
             let pool = &self.client.pool;
             let gateways = pool.gateways();
             let asked = gateways.iter().map(|gateway| {
@@ -150,6 +167,7 @@ impl Access<'_> {
                 approvals: read.approvals(2, trust.genesis())?,
                 proposals: Vec::new(),
                 evidence: Evidence::Proof,
+                is_complete: false,
             });
         }
     }
@@ -186,5 +204,6 @@ async fn reported(gateway: &Gateway) -> Result<Membership, ClientError> {
         approvals: found.approvals.try_into().map_err(|_| unreadable())?,
         proposals: found.proposals.iter().map(proposal).collect::<Result<_, ClientError>>()?,
         evidence: Evidence::Hearsay,
+        is_complete: false,
     })
 }

@@ -94,7 +94,7 @@ impl Leaves {
 
 impl Access<'_> {
     /// Returns a handle that reads settings, lists and members from the state after the block at
-    /// `height`, or a later one. Without this, each such call first looks for the newest block. Take
+    /// `height`, or a later one. Its lists need only f + 1 members, and no quorum. Take
     /// the height from [`Access::newest`], or from a receipt.
     #[must_use]
     pub fn since(self, height: u64) -> Self {
@@ -163,7 +163,8 @@ impl Access<'_> {
 
     /// The lowest height from which this handle accepts an answer.
     pub(super) async fn floor(&self) -> Result<u64, ClientError> {
-        match self.since {
+        // The height of a local list may have no certificate.
+        match self.since.filter(|_| !self.is_local) {
             Some(height) if height > 0 || self.may_answer_from_genesis() => Ok(height),
             _ => Ok(self.newest().await?.height),
         }

@@ -63,7 +63,7 @@ const FOR_REGISTERED: [&str; 21] = [
     "/quorate.v1.Ledger/QueryContract",
 ];
 
-const BY_REQUEST: [&str; 15] = [
+const BY_REQUEST: [&str; 16] = [
     "/v1/kv",
     "/v1/kv/",
     "/v1/topics",
@@ -76,6 +76,7 @@ const BY_REQUEST: [&str; 15] = [
     "/v1/tx/",
     "/quorate.v1.Ledger/ReadLocal",
     "/quorate.v1.Ledger/ReadList",
+    "/quorate.v1.Ledger/ReadPages",
     "/quorate.v1.Ledger/ReadSigned",
     "/quorate.v1.Ledger/ProveState",
     "/quorate.v1.Ledger/GetOutcome",

@@ -15,6 +15,7 @@ mod leases;
 mod lists;
 mod members;
 mod outputs;
+mod paging;
 pub(crate) mod problem;
 mod proofs;
 mod roles;

@@ -3,11 +3,10 @@
 //! `ProveState` knows only the newest state, so it could not prove a long list as of one block. Each
 //! page therefore brings its own proof.
 
-use super::{goes_on, held};
+use super::goes_on;
 use crate::api::errors::{Reason, refuse};
 use crate::api::reads::max_entries;
 use crate::api::service::Service;
-use crate::pipeline::channel::lock;
 use quorate_api::v1::read_list_request::AppScan;
 use quorate_api::{proven_state_to, v1};
 use quorate_ledger::Snapshot;
@@ -15,7 +14,6 @@ use quorate_proof::{ProvenLeaf, ProvenState};
 use quorate_storage::blocks::ProvenHeader;
 use quorate_types::{StateKey, limits};
 use std::io;
-use std::time::Instant;
 use tonic::Status;
 
 /// The most keys of a page with proofs. Each key costs a walk through the tree, and a Merkle path.
@@ -73,34 +71,14 @@ impl Service {
         height: u64,
         asked_ms: u64,
     ) -> Result<v1::ListPage, Status> {
-        let (newest, response) = self.begin_read()?;
-        let (states, response) = (&self.reading.held_states, v1::ReadLocalResponse { asked_ms, ..response });
-        let held = lock(states).get(height, Instant::now());
-        // As for other lists, an error in an old state must not stop the node.
-        if let Some(state) = held
-            && let Ok(Ok(found)) = self.once_certified(state, scan.clone(), response.clone()).await
-        {
-            if !goes_on(&found) {
-                lock(states).release(height);
-            }
-            return Ok(found);
-        }
-        let found = self.or_stop(self.once_certified(newest.clone(), scan.clone(), response).await?)?;
-        if height == 0 && goes_on(&found) {
-            held::hold(states, newest);
-        }
+        let (mut read, state, response) = self.begin_list(height, asked_ms)?;
+        let (signed, scan) = (self.certified(state.height).await?, scan.clone());
+        // The values are read last, so that no waiting call holds any.
+        let page =
+            move |own: &Self| own.read_from(state.height, proven_page(&state, signed, &scan, response));
+        let found = self.slowly(page).await?;
+        read.goes_on = goes_on(&found);
         Ok(found)
-    }
-
-    /// The values are read last, so that no waiting call holds any.
-    async fn once_certified(
-        &self,
-        state: Snapshot,
-        scan: AppScan,
-        response: v1::ReadLocalResponse,
-    ) -> Result<io::Result<v1::ListPage>, Status> {
-        let signed = self.certified(state.height).await?;
-        self.slowly(move |_| Ok(proven_page(&state, signed, &scan, response))).await
     }
 }
 

@@ -219,7 +219,8 @@ impl Market {
         ] {
             self.fails(call, why).await;
         }
-        assert!(self.traders[0].contract("cash").query(" ".repeat(250_000)).await.unwrap().fuel < 100_000);
+        let blank = self.traders[0].contract("cash").query_local(0, " ".repeat(250_000)).await.unwrap();
+        assert!(blank.fuel.unwrap() < 100_000);
         for name in ["escrow", "bonds"] {
             json(net, 1, &format!("contract pause {name}"));
             self.fails(good(), &format!("{name}: the contract is paused")).await;

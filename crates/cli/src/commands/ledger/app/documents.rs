@@ -1,7 +1,7 @@
 //! The JSON of `quorate app`.
 
 use crate::pages::{Source, Tail};
-use crate::schema::{Document, ListDocument, Time};
+use crate::schema::{Document, ListDocument, Time, Unproven};
 use quorate_api::json::Bytes;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -43,7 +43,9 @@ pub(super) const APP_KEYS: ListDocument<KeysHead, Pair, Tail> = ListDocument::ne
 pub(super) struct Applications {
     pub(super) height: u64,
     pub(super) applications: Vec<Application>,
-    pub(super) unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    pub(super) unproven: Option<Unproven>,
 }
 
 #[derive(Serialize, ToSchema)]

@@ -9,7 +9,8 @@ use crate::table::{Column, Fault, Source, not_utf8};
 use serde::de::DeserializeOwned;
 use serde_json::{Deserializer, Map, Value};
 
-/// The fields in which a list describes itself: those of `kv list`, of the HTTP API, and of etcd.
+/// The fields in which a list describes itself: those of `kv list`, of the HTTP API, and of etcd. Files
+/// that were saved with release 0.4 have more of them.
 const LIST_FIELDS: [&str; 13] = [
     "schema",
     "height",

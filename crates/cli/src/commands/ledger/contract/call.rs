@@ -7,13 +7,13 @@ use crate::escape::{for_terminal, shown};
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{check_name, existing, missing};
 use crate::outcome::{Committed, Write, line, settled, with_progress, with_sender};
-use crate::pages::note_agreed;
+use crate::pages::{Consistency, note_agreed};
 use crate::schema::{ALL_UNPROVEN, Hash, Written};
 use crate::values;
 use crate::watch::{Event, Watch, blocks};
 use clap::Args;
 use quorate_api::json::{Bytes, revision};
-use quorate_client::{AgreedAnswer, ClientError, Error, Outcome, QueryAnswer, VerifiedBlock};
+use quorate_client::{ClientError, Outcome, QueryAnswer, Reason, VerifiedBlock};
 use quorate_types::contracts::{self, BUSY_OUTPUT, DEAF_OUTPUT, MISSING_OUTPUT, PAUSED_OUTPUT, RULES};
 use quorate_types::roles::NO_CALL_OUTPUT;
 use quorate_types::{FailReason, TransactionResult, rules, text_file};
@@ -98,45 +98,38 @@ pub(super) async fn call(context: &Context, request: Request, dry_run: bool, wri
     Ok(())
 }
 
-pub(super) async fn query(context: &Context, request: Request, is_agreed: bool) -> Result {
+pub(super) async fn query(context: &Context, request: Request, consistency: &Consistency) -> Result {
     let (name, payload) = (&request.name, request.payload()?);
     let client = context.client(None).await?;
-    let refused = |error| match error {
-        Error::Client(ClientError::NotFound(_)) => missing(name),
-        Error::Client(error @ ClientError::MayNotRead(_)) => Failure::from(error)
-            .what("only a registered key may query a contract")
-            .why("a query runs as a call from your key, which is unknown, frozen or replaced")
+    let (contract, is_local) = (client.contract(name), consistency.is_local());
+    let answer =
+        if is_local { contract.query_local(0, payload).await } else { contract.query(payload).await };
+    let QueryAnswer { endpoint, height, failure, output, fuel, .. } =
+        answer.map_err(|error| match error {
+            ClientError::NotFound(_) => missing(name),
+            ClientError::MayNotRead(_) if error.because(Reason::MissingRight).is_none() => Failure::from(
+                error,
+            )
+            .what("only a registered key may query a contract of a private ledger")
+            .why("your key is unknown, frozen or replaced")
             .only_fix(
                 "pass another key with --key FILE, or let an operator run: quorate client add NAME KEY",
             ),
-        other => other.into(),
-    };
-    let (output, height, source) = if is_agreed {
-        let AgreedAnswer { height, failure, output, .. } =
-            client.contract(name).agreed_query(payload).await.map_err(refused)?;
-        if let Some(reason) = failure {
-            return Err(explained(
-                Failure::new(reason.into()),
-                name,
-                (reason, &output),
-                "f + 1 members agree",
-            ));
-        }
-        note_agreed(context, height);
-        (output, height, Source::Agreed { current: true })
-    } else {
-        let QueryAnswer { endpoint, height, failure, output, fuel, .. } =
-            client.contract(name).query(payload).await.map_err(|error| refused(error.into()))?;
-        if let Some(reason) = failure {
-            return Err(explained(
-                Failure::new(reason.into()).unproven(),
-                name,
-                (reason, &output),
-                &format!("according to {endpoint}"),
-            ));
-        }
+            _ => consistency.failure(error),
+        })?;
+    if let Some(reason) = failure {
+        let (failure, source) = match Failure::new(reason.into()) {
+            failure if is_local => (failure.unproven(), format!("according to {endpoint}")),
+            failure => (failure, "f + 1 members agree".to_owned()),
+        };
+        return Err(explained(failure, name, (reason, &output), &source));
+    }
+    let source = if let Some(fuel) = fuel {
         context.output.note("one gateway's answer, without a proof");
-        (output, height, Source::Local { endpoint, fuel, unproven: ALL_UNPROVEN })
+        Source::Local { endpoint, fuel, unproven: ALL_UNPROVEN }
+    } else {
+        note_agreed(context, height);
+        Source::Agreed
     };
     let document = CONTRACT_QUERY.of(&Answer { output: Bytes::of(&output), height, source });
     request.print(context, &document, &output);

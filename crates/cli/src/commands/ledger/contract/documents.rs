@@ -1,6 +1,6 @@
 //! The JSON of contracts and their calls.
 
-use crate::schema::{Document, Hash, Sender, Written};
+use crate::schema::{Document, Hash, Sender, Unproven, Written};
 use quorate_api::json::Bytes;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -52,7 +52,7 @@ pub(super) struct Answer {
 #[derive(Serialize, ToSchema)]
 #[serde(tag = "consistency", rename_all = "lowercase")]
 pub(super) enum Source {
-    Agreed { current: bool },
+    Agreed,
     Local { endpoint: String, fuel: u64, unproven: &'static [&'static str] },
 }
 
@@ -95,7 +95,9 @@ pub(super) const CONTRACT_SHOW: Document<ContractDocument> = Document::new("cont
 #[derive(Serialize, ToSchema)]
 pub(super) struct ContractList {
     pub(super) contracts: Vec<ContractDocument>,
-    pub(super) unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    pub(super) unproven: Option<Unproven>,
 }
 
 pub(super) const CONTRACT_LIST: Document<ContractList> = Document::new("contract.list");

@@ -4,7 +4,7 @@ use super::documents::{CONTRACT_LIST, CONTRACT_SHOW, ContractDocument, ContractL
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{existing, refused};
-use crate::governance::documents::COMPLETENESS;
+use crate::pages::Consistency;
 use crate::safe_files;
 use crate::schema::Hash;
 use quorate_types::contracts::ContractRecord;
@@ -24,9 +24,10 @@ const fn state(record: &ContractRecord) -> &'static str {
     if record.paused { "paused" } else { "running" }
 }
 
-pub(super) async fn list(context: &Context) -> Result {
+pub(super) async fn list(context: &Context, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
-    let contracts = client.access().recent().await?.contracts().await?;
+    let contracts =
+        consistency.access(&client).contracts().await.map_err(|error| consistency.failure(error))?;
     let row = |(name, record): &(String, ContractRecord)| {
         let ContractRecord { deployed, module, .. } = record;
         vec![
@@ -38,7 +39,7 @@ pub(super) async fn list(context: &Context) -> Result {
         ]
     };
     let entries = Vec::from_iter(contracts.iter().map(|(name, record)| document(name, record)));
-    let document = CONTRACT_LIST.of(&ContractList { contracts: entries, unproven: COMPLETENESS });
+    let document = CONTRACT_LIST.of(&ContractList { contracts: entries, unproven: consistency.unproven() });
     context.output.table(
         &document,
         "contracts",

@@ -6,12 +6,10 @@ use crate::commands::ledger::bulk::failure_of;
 use crate::context::Context;
 use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
-use crate::pages::{Lister, Pages, some_keys};
+use crate::pages::or_local;
 use crate::progress::Progress;
 use clap::Args;
 use quorate_api::json::Bytes;
-use quorate_client::v1::KvEntry;
-use quorate_client::v1::question::What;
 use quorate_client::v1::read_local_request::{KvScan, Query};
 use quorate_client::{Client, ErrorCode};
 use std::ffi::OsString;
@@ -57,9 +55,7 @@ pub(super) async fn delete(context: &Context, asked: &Removal, valid_for: Durati
         let what = format!("stopped after {count}: {}", failure.headline());
         let failure = failure.with_default_fix().what(what);
         return Err(match failure.code {
-            ErrorCode::TooOld => {
-                failure.fix("or let one gateway list the keys, without a proof: --consistency local")
-            }
+            ErrorCode::TooOld => or_local(failure),
             _ => failure.fix("then run this command again: it goes on with the remaining keys"),
         });
     }
@@ -87,27 +83,16 @@ async fn remove(
     done: &mut DeletedPrefix,
     progress: &Progress,
 ) -> Result {
-    let page = |last: Option<&KvEntry>, limit| KvScan {
-        prefix: prefix.to_vec(),
-        after: last.map(|last| last.key.clone()),
-        limit,
-        without_values: true,
-    };
-    let ask = async |lister: &mut Lister, scan| {
-        some_keys(scan, async |scan| lister.page(What::Keys(scan)).await).await
-    };
-    let lister = Lister::new(client, asked.consistency.as_deref() != Some("local")).await?;
-    let mut pages = Pages::begin(lister, None, page, ask, |answer| &mut answer.entries).await?;
+    let keys = client.kv().keys(prefix).without_values();
+    let mut pages = if asked.consistency.as_deref() == Some("local") { keys.local() } else { keys };
     let writer = (!asked.dry_run).then(|| client.writer());
     while let Some(entries) = pages.next().await? {
-        // Whoever sends the list must not choose other keys for removal.
-        let keys = entries.into_iter().map(|entry| entry.key).filter(|key| key.starts_with(prefix));
         let Some(writer) = &writer else {
-            done.count += keys.count() as u64;
+            done.count += entries.len() as u64;
             continue;
         };
         let mut first_error = None;
-        for write in Vec::from_iter(keys.map(|key| writer.delete(key))) {
+        for write in Vec::from_iter(entries.into_iter().map(|entry| writer.delete(entry.key))) {
             match write.await {
                 Ok(written) => {
                     done.count += u64::from(written.existed() == Some(true));

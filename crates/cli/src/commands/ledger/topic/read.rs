@@ -7,16 +7,16 @@ use crate::escape::{quoted, shown};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
 use crate::output::{Format, Output};
-use crate::pages::{Listing, Next, Pages, Source, Tail, source, tail};
+use crate::pages::{Listing, Next, Source, Tail, local, note_rest};
 use crate::schema::Unproven;
 use quorate_api::json::Bytes;
 use quorate_client::sealed::{Authors, Name, SealError, Written};
 use quorate_client::v1::read_local_request::{Query, TopicRead};
-use quorate_client::{
-    Client, ClientError, ErrorCode, Guarantee, ListHeights, Pager, PublicKey, TopicLeaf, v1,
-};
+use quorate_client::{Client, ClientError, ErrorCode, Guarantee, LocalRead, PublicKey, TopicLeaf, v1};
 use serde_json::Value;
+use std::time::{Duration, Instant};
 
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 static COLUMNS: [&str; 4] = ["INDEX", "BLOCK", "ENTRY", "BY"];
 static OPENED_COLUMNS: [&str; 5] = ["INDEX", "BLOCK", "ENTRY", "SEAL", "BY"];
 /// The fields of an entry that only its receipt or block can prove.
@@ -52,39 +52,74 @@ struct Printed {
 
 impl Read<'_> {
     pub(super) async fn local(&self) -> Result {
-        let page = |last: Option<&v1::TopicEntry>, limit| {
-            let from = last.map_or(self.from, |last| last.index + 1);
-            Query::TopicRead(TopicRead { topic: self.topic.clone(), from, limit })
-        };
-        // If a gateway has pruned the blocks that hold the entries, the pager tries another gateway.
-        let ask =
-            async |pager: &mut Pager, query| pager.page(query).await.map_err(|error| self.incomplete(error));
-        let pager = self.client.pager().await;
-        let mut pages =
-            Pages::begin(pager, self.limit, page, ask, |answer| &mut answer.topic_entries).await?;
+        let wanted = self.from.saturating_add(self.limit.map_or(u64::MAX, u64::from));
+        let LocalRead { endpoint, answer } = self.local_page(self.from, wanted, 0).await?;
+        // Entries never change, so later states have the same ones below this length.
+        let length = answer.topics.first().map_or(0, |topic| topic.length);
+        let (end, mut entries) = (wanted.min(length), answer.topic_entries);
         // One gateway must not choose the state that shows whether an author is revoked.
         let height = if self.opening.0.is_some() { self.client.current_height().await? } else { 0 };
-        let mut printed =
-            self.begin(source(self.context, &pages.endpoint, &pages.pager), (height, false), None);
-        while let Some(entries) = pages.next().await? {
+        let mut printed = self.begin(local(self.context, &endpoint, answer.height), (height, false), None);
+        loop {
+            entries.retain(|entry| entry.index < end);
             self.print(&mut printed, &entries, false).await?;
+            if printed.next >= end {
+                return self.end(printed, end < length);
+            }
+            entries = self.local_page(printed.next, end, length).await?.answer.topic_entries;
         }
-        self.end(printed, pages.pager.heights(), pages.more)
+    }
+
+    /// Reads the first entries from `from` to `end`. The topic is known to have at least `length` entries.
+    async fn local_page(&self, from: u64, end: u64, length: u64) -> Result<LocalRead> {
+        // To a node, 0 means as many as possible.
+        let limit = u32::try_from(end - from).map_or(0, |limit| limit.max(1));
+        let (query, began) = (TopicRead { topic: self.topic.clone(), from, limit }, Instant::now());
+        loop {
+            let read = self.client.read_local(Query::TopicRead(query.clone())).await;
+            let read = read.map_err(|error| self.incomplete(error))?;
+            let (entries, counted) = (&read.answer.topic_entries, read.answer.topics.first());
+            if !entries.iter().zip(from..u64::MAX).all(|(entry, index)| entry.index == index) {
+                return Err(
+                    ClientError::bad_answer(read.endpoint, "it sends other entries than requested").into()
+                );
+            }
+            if !entries.is_empty() || from >= length.max(counted.map_or(0, |topic| topic.length)) {
+                return Ok(read);
+            }
+            // A node counts a new entry shortly before it can send it.
+            if began.elapsed() > self.context.global.timeout {
+                return Err(Failure::new(ErrorCode::NotReady)
+                    .why(format!("{} does not have entry {from} yet", read.endpoint))
+                    .on_its_way());
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
     }
 
     pub(super) async fn proven(&self, guarantee: Guarantee) -> Result {
         let limit = self.limit.map_or(u64::MAX, u64::from);
         let topic = self.client.topic(&self.topic[..]).since(self.since).limit(limit);
         let topic = if self.authors { topic } else { topic.without_authors() };
-        let pages = topic.proven_pages(self.from, guarantee).await;
-        let mut pages = pages.map_err(|error| self.unproven(error))?;
-        let (height, is_current) = (pages.height(), guarantee == Guarantee::Current);
-        self.context.output.note(format!("proven: the topic as of block {height}"));
+        let is_current = guarantee == Guarantee::Current;
         let consistency = if is_current { "current" } else { "proven" };
+        let mut pages = match topic.proven_pages(self.from, guarantee).await {
+            // No certificate covers the state before the first block.
+            Err(ClientError::TooOld(_)) if is_current && self.since == TopicLeaf::EMPTY => {
+                if self.client.current_height().await? == 0 {
+                    return self.before_first_block().await;
+                }
+                topic.proven_pages(self.from, guarantee).await
+            }
+            pages => pages,
+        }
+        .map_err(|error| self.unproven(error))?;
+        let height = pages.height();
+        self.context.output.note(format!("proven: the topic as of block {height}"));
         let more = self.from.saturating_add(limit) < pages.topic_length();
         // After a list that ends early, this leaf would skip entries.
         let leaf = (!more).then(|| hex::encode(pages.leaf().to_bytes()));
-        let source = Source { height, consistency, current: is_current, unproven: None };
+        let source = Source { height, consistency, unproven: None };
         let (mut printed, mut has_hashed) = (self.begin(source, (height, true), leaf.clone()), false);
         while let Some(entries) = pages.next().await.map_err(|error| self.unproven(error))? {
             let lacks_authors = entries.iter().any(|entry| !entry.unproven().is_empty());
@@ -102,11 +137,18 @@ impl Read<'_> {
         }
         // An empty table still has its headings.
         self.print(&mut printed, &[], false).await?;
-        self.end(printed, ListHeights::at(height), more)?;
+        self.end(printed, more)?;
         if let Some(leaf) = leaf.filter(|_| has_hashed) {
             self.context.output.note(format!("to prove later entries without these, add: --since {leaf}"));
         }
         Ok(())
+    }
+
+    async fn before_first_block(&self) -> Result {
+        let source = Source { height: 0, consistency: "current", unproven: None };
+        let mut printed = self.begin(source, (0, true), Some(hex::encode(TopicLeaf::EMPTY.to_bytes())));
+        self.print(&mut printed, &[], false).await?;
+        self.end(printed, false)
     }
 
     fn warn_of_authors(&self, from: u64) {
@@ -191,11 +233,12 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn end(&self, Printed { list, next, faults, .. }: Printed, heights: ListHeights, more: bool) -> Result {
-        let rest = more.then(|| (Next::From(next), next.to_string()));
-        let tail = tail(self.context, heights, "--from-index", rest);
+    fn end(&self, Printed { list, next, faults, .. }: Printed, more: bool) -> Result {
+        if more {
+            note_rest(self.context, "--from-index", &next.to_string());
+        }
         if let Some(list) = list {
-            list.end(&tail);
+            list.end(&Tail::of(more.then_some(Next::From(next))));
         }
         if next == self.from && !more {
             let topic = quoted(&self.topic);

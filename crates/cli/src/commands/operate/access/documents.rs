@@ -3,7 +3,7 @@
 use crate::commands::operate::role::show::ClientRoles;
 use crate::governance::Rights;
 use crate::governance::documents::ProposalEntry;
-use crate::schema::{Document, Time};
+use crate::schema::{Document, Time, Unproven};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -17,11 +17,9 @@ pub(super) struct ClientList {
     pub(super) height: u64,
     pub(super) registry: &'static str,
     pub(super) clients: Vec<ClientEntry>,
-    /// Whether all parts of the list come from one block.
-    pub(super) snapshot: bool,
-    pub(super) first_height: u64,
-    pub(super) last_height: u64,
-    pub(super) unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    pub(super) unproven: Option<Unproven>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -64,7 +62,9 @@ pub(super) struct OperatorList {
     pub(super) proposals: Vec<ProposalEntry>,
     /// The proposals that change the members or raise the rules.
     pub(super) other_proposals: Vec<ProposalEntry>,
-    pub(super) unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    pub(super) unproven: Option<Unproven>,
 }
 
 #[derive(Serialize, ToSchema)]

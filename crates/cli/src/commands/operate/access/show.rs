@@ -9,16 +9,17 @@ use crate::commands::operate::role::show::{ClientRoles, of_client};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::council::has_roles;
-use crate::governance::documents::{COMPLETENESS, ProposalEntry};
-use crate::governance::proposal::{Matter, Proposal, pending};
+use crate::governance::documents::ProposalEntry;
+use crate::governance::proposal::{Matter, Proposal, with_other_kinds};
 use crate::governance::roles::steps;
 use crate::governance::voters::Voters;
-use crate::governance::{Rights, rights_text_with, words};
+use crate::governance::{Rights, note_source, rights_text_with, unproven_of, words};
 use crate::key_names::KeyNames;
 use crate::lookalikes::look;
 use crate::names::word;
+use crate::pages::Consistency;
 use crate::safe_files;
-use crate::schema::{ALL_UNPROVEN, Time};
+use crate::schema::Time;
 use quorate_client::governance::Seating;
 use quorate_client::{AccessSettings, ClientKey, OperatorKey};
 use quorate_crypto::public_key_to_text;
@@ -28,17 +29,14 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-pub(super) async fn clients(context: &Context, former: bool) -> Result {
+pub(super) async fn clients(context: &Context, former: bool, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
-    let access = client.access().recent().await.unwrap_or(client.access());
-    let settings = access.settings().await?;
-    let (mut clients, heights) = access.client_listing(former).await?;
+    let access = consistency.access(&client);
+    let (mut clients, height) =
+        access.client_listing(former).await.map_err(|error| consistency.failure(error))?;
+    let settings = access.since(height).settings().await?;
     clients.sort_by_cached_key(|client| look(&client.name));
-    let mut unproven = &["completeness", "snapshot", "first_height", "last_height"][..];
-    if clients.iter().any(|client| !client.unproven().is_empty()) {
-        context.output.note("note: this list is not proven; to have it confirmed, name more gateways");
-        unproven = ALL_UNPROVEN;
-    }
+    let unproven = note_source(context, consistency, height);
     let now = LedgerTime(wall_ms());
     let entry = |client: &ClientKey| {
         let record = client.record.as_ref();
@@ -55,12 +53,9 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
     let (mut document, mut rows) = (Value::Null, Vec::new());
     if context.output.is_json() {
         document = CLIENT_LIST.of(&ClientList {
-            height: settings.height,
+            height,
             registry: settings.registry.name(),
             clients: clients.iter().map(entry).collect(),
-            snapshot: heights.is_snapshot(),
-            first_height: heights.first,
-            last_height: heights.last,
             unproven,
         });
     } else {
@@ -69,7 +64,6 @@ pub(super) async fn clients(context: &Context, former: bool) -> Result {
         };
         rows = clients.iter().map(row).collect();
     }
-    crate::pages::note_heights(context, heights);
     context.output.table(&document, "clients", &["NAME", "KEY", "STATE"], &rows);
     if settings.registry == RegistryMode::Open && !former {
         context.output.note("the ledger is open: keys that are not in this list may write too");
@@ -114,35 +108,27 @@ pub(super) async fn client(context: &Context, name: &str, receipt: Option<&Path>
     Ok(())
 }
 
-pub(super) async fn operators(context: &Context) -> Result {
+pub(super) async fn operators(context: &Context, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
-    let proven = client.access().recent().await.ok();
-    let access = proven.unwrap_or(client.access());
-    let settings = access.settings().await?;
-    let mut operators = access.operators().await?;
+    let access = consistency.access(&client);
+    let (mut operators, height) =
+        access.operator_listing().await.map_err(|error| consistency.failure(error))?;
     operators.sort_by_cached_key(|operator| look(&operator.name));
-    let mut proposals = match proven {
-        Some(access) => pending(context, &client, access).await?,
-        None => access.proposals().await?.into_iter().map(Proposal::from).collect(),
-    };
+    let access = access.since(height);
+    let (settings, of_access, known) =
+        tokio::try_join!(access.settings(), access.proposals(), access.membership())?;
+    let mut proposals = with_other_kinds(context, (&client, access), of_access, &known).await?;
     let is_other = |proposal: &Proposal| !matches!(proposal.matter, Matter::Access(_));
     proposals.sort_by_key(is_other);
     let (own, others) = proposals.split_at(proposals.partition_point(|proposal| !is_other(proposal)));
-    let known = if others.is_empty() { None } else { Some(access.membership().await?) };
     let keys = proposals.iter().flat_map(Proposal::keys);
     let spares = operators.iter().filter(|operator| operator.person != operator.key);
     let keys = keys.chain(spares.map(|operator| operator.person));
-    let names = match proven {
-        Some(access) => KeyNames::proven(&client.trust(), access, keys).await?,
-        None => KeyNames::of(&client, keys).await,
-    };
-    let mut voters = Voters::new(settings.approvals, operators, names);
-    if let Some(access) = proven {
-        voters = voters.with_approvers(access, &proposals).await?;
-    }
+    let names = KeyNames::through(&client, access, keys).await?;
+    let voters = Voters::new(settings.approvals, operators, names);
     let timeouts = settings.view_timeouts;
     let document = OPERATOR_LIST.of(&OperatorList {
-        height: settings.height,
+        height,
         approvals_needed: settings.approvals,
         registry: settings.registry.name(),
         view_timeout_ms: timeouts.first_ms,
@@ -150,9 +136,9 @@ pub(super) async fn operators(context: &Context) -> Result {
         operators: voters.operators.iter().map(|one| operator_document(one, &voters.names)).collect(),
         proposals: own.iter().map(|one| proposal_document(one, &voters)).collect(),
         other_proposals: others.iter().map(|one| voters.describe(one)).collect(),
-        unproven: if proven.is_some() { COMPLETENESS } else { ALL_UNPROVEN },
+        unproven: note_source(context, consistency, height).or(unproven_of(&known)),
     });
-    let members = known.as_ref().map(|known| Seating::new(&client, known.newest()));
+    let members = Some(Seating::new(&client, known.newest()));
     context.output.data(&document, || text(&settings, &voters, &proposals, members));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The JSON of the members, and of what their nodes sign.
 
 use crate::governance::documents::{ProposalEntry, SeatDocument};
-use crate::schema::{Document, Hash};
+use crate::schema::{Document, Hash, Unproven};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -26,7 +26,9 @@ pub(super) struct MemberList {
     pub(super) proposals: Vec<ProposalEntry>,
     /// The proposals that change no member.
     pub(super) other_proposals: Vec<Hash>,
-    pub(super) unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    pub(super) unproven: Option<Unproven>,
 }
 
 #[derive(Serialize, ToSchema)]

@@ -4,10 +4,10 @@ use super::documents::{MEMBER_LIST, MemberList};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::documents::ProposalEntry;
-use crate::governance::proposal::{Matter, Proposal, pending};
+use crate::governance::proposal::{Matter, Proposal, with_other_kinds};
 use crate::governance::seats::SeatingWords;
 use crate::governance::voters::Voters;
-use crate::governance::{seats, wait};
+use crate::governance::{seats, unproven_of, wait};
 use crate::key_names::KeyNames;
 use crate::names::{word, words};
 use crate::schema::Hash;
@@ -57,7 +57,7 @@ pub(super) async fn run(context: &Context) -> Result {
         evidence,
         proposals: known.proposals.iter().zip(&proposals).map(entry).collect(),
         other_proposals: others.iter().map(Hash::of).collect(),
-        unproven: known.unproven(),
+        unproven: unproven_of(&known).or(voters.unproven()),
     });
     context.output.data(&document, || {
         let mut lines = members(&known, &arithmetic);
@@ -91,7 +91,9 @@ async fn others(context: &Context, client: &Client, known: &Membership) -> Vec<T
     if known.evidence != Evidence::Proof {
         return Vec::new();
     }
-    let all = pending(context, client, client.access().since(known.height.get())).await.unwrap_or_default();
+    let access = client.access().since(known.height.get()).without_retries();
+    let of_access = access.proposals().await.unwrap_or_default();
+    let all = with_other_kinds(context, (client, access), of_access, known).await.unwrap_or_default();
     all.iter().filter(|one| !matches!(one.matter, Matter::Members(_))).map(|one| one.id).collect()
 }
 

@@ -4,15 +4,16 @@ use crate::context::Context;
 use crate::failure::Result;
 use crate::governance::details::{self, Detail};
 use crate::governance::documents::{
-    COMPLETENESS, ChangeDocument, PROPOSAL_LIST, PROPOSAL_SHOW, ProposalEntry, ProposalList, ProposalShown,
+    ChangeDocument, PROPOSAL_LIST, PROPOSAL_SHOW, ProposalEntry, ProposalList, ProposalShown,
 };
 use crate::governance::fate::{self, Ended, Fate};
-use crate::governance::proposal::{Matter, Prefix, Proposal, look, pending};
+use crate::governance::proposal::{Matter, Prefix, Proposal, look, with_other_kinds};
 use crate::governance::raising::proposals;
 use crate::governance::voters::Voters;
 use crate::governance::words::is_abbreviated;
-use crate::governance::{as_operator, wait};
+use crate::governance::{as_operator, note_source, unproven_of, wait};
 use crate::output::time;
+use crate::pages::Consistency;
 use quorate_client::governance::Raises;
 use quorate_client::{Client, Membership};
 use quorate_types::{PublicKey, TransactionId};
@@ -26,13 +27,15 @@ fn needs(own: Option<PublicKey>, proposal: &Proposal, voters: &Voters) -> Option
     Some(!voters.has_approved(&own?, proposal)?)
 }
 
-pub(super) async fn list(context: &Context) -> Result {
+pub(super) async fn list(context: &Context, consistency: &Consistency) -> Result {
     let context = &as_operator(context);
     let client = context.client(None).await?;
-    let (own, height) = (client.public_key(), client.access().newest().await?.height);
-    let access = client.access().since(height);
-    let proposals = pending(context, &client, access).await?;
-    let (voters, known) = (Voters::proven(&client, access, &proposals).await?, access.membership().await?);
+    let (own, access) = (client.public_key(), consistency.access(&client));
+    let (of_access, height) = access.proposal_listing().await.map_err(|error| consistency.failure(error))?;
+    let access = access.since(height);
+    let known = access.membership().await?;
+    let proposals = with_other_kinds(context, (&client, access), of_access, &known).await?;
+    let voters = Voters::proven(&client, access, &proposals).await?;
     let entry =
         |one| ProposalEntry { needs_your_approval: Some(needs(own, one, &voters)), ..voters.describe(one) };
     let entries = proposals.iter().map(entry).collect();
@@ -40,7 +43,7 @@ pub(super) async fn list(context: &Context) -> Result {
         height,
         approvals_needed: voters.need,
         proposals: entries,
-        unproven: COMPLETENESS,
+        unproven: note_source(context, consistency, height).or(unproven_of(&known)).or(voters.unproven()),
     });
     let row = |one: &Proposal| {
         let yours = match needs(own, one, &voters) {
@@ -178,7 +181,7 @@ impl Shown {
                 .map(|needs| needs && self.ended.is_none()),
             in_force: is_made && self.effective_from.is_none_or(|from| from <= self.height + 1),
             effective_from: self.effective_from,
-            unproven: COMPLETENESS,
+            unproven: self.voters.unproven(),
         };
         PROPOSAL_SHOW.of(&shown)
     }

@@ -3,12 +3,14 @@
 use crate::budget;
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::documents::{COMPLETENESS, GrantDocument};
+use crate::governance::documents::GrantDocument;
+use crate::governance::note_source;
 use crate::governance::roles::Right;
 use crate::governance::roles::outlook::{NOT_PRIVATE, OPEN};
 use crate::lookalikes::look;
 use crate::names::word;
-use crate::schema::Document;
+use crate::pages::Consistency;
+use crate::schema::{Document, Unproven};
 use quorate_client::{AccessSettings, ClientKey, ClientRights};
 use quorate_crypto::public_key_to_text;
 use quorate_types::roles::{Budget, DEFAULT, Grant, Role};
@@ -24,7 +26,9 @@ pub(super) struct RoleList {
     height: u64,
     registry: &'static str,
     roles: Vec<RoleDocument>,
-    unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    unproven: Option<Unproven>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -36,7 +40,9 @@ pub(super) struct RoleShown {
     /// Null for the role `default`, which every key has.
     #[schema(required)]
     holders: Option<Vec<Holder>>,
-    unproven: &'static [&'static str],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, nullable = false)]
+    unproven: Option<Unproven>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -95,15 +101,16 @@ fn field(label: &str, values: Vec<String>) -> impl Iterator<Item = String> {
     labels.zip(values).map(|(label, value)| format!("  {label:<8} {value}"))
 }
 
-pub(super) async fn list(context: &Context) -> Result {
+pub(super) async fn list(context: &Context, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
-    let access = client.access().recent().await?;
-    let (settings, roles) = tokio::try_join!(access.settings(), access.roles())?;
+    let access = consistency.access(&client);
+    let (roles, height) = access.role_listing().await.map_err(|error| consistency.failure(error))?;
+    let settings = access.since(height).settings().await?;
     let document = ROLE_LIST.of(&RoleList {
-        height: settings.height,
+        height,
         registry: settings.registry.name(),
         roles: roles.iter().map(document).collect(),
-        unproven: COMPLETENESS,
+        unproven: note_source(context, consistency, height),
     });
     let row = |role: &Role| vec![word(&role.name), budget::per_day(role.budget), rights(role).join(", ")];
     context.output.table(
@@ -134,11 +141,13 @@ fn warn(context: &Context, settings: &AccessSettings, default: &Role, has_others
     }
 }
 
-pub(super) async fn one(context: &Context, name: &str) -> Result {
+pub(super) async fn one(context: &Context, name: &str, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
-    let access = client.access().recent().await?;
-    let (settings, role, default, mut holders) =
-        tokio::try_join!(access.settings(), access.role(name), access.role(DEFAULT), access.holders(name))?;
+    let access = consistency.access(&client);
+    let (role, default, mut holders) =
+        tokio::try_join!(access.role(name), access.role(DEFAULT), access.holders(name))
+            .map_err(|error| consistency.failure(error))?;
+    let settings = access.settings().await?;
     let is_default = name == DEFAULT;
     if !is_default && holders.is_empty() && role == Role::unchanged(name) {
         return Err(Failure::new(ErrorCode::NotFound)
@@ -161,7 +170,7 @@ pub(super) async fn one(context: &Context, name: &str) -> Result {
         height: settings.height,
         registry: settings.registry.name(),
         holders: (!is_default).then(|| holders.iter().map(entry).collect()),
-        unproven: COMPLETENESS,
+        unproven: note_source(context, consistency, settings.height),
     });
     context.output.data(&document, || {
         let named = |holder: &ClientKey| format!("{}  {}", word(&holder.name), key(holder)).trim().to_owned();

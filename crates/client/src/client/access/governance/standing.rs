@@ -71,7 +71,8 @@ impl Standing {
         };
         let has_operators = !trust.genesis().operators.is_empty();
         let (approvers, needed) = if has_operators {
-            let operators = access.operators().await?.into_iter();
+            // What a raise signs does not depend on this list, and the ledger counts the approvals itself.
+            let operators = access.known_operators().await?.0.into_iter();
             let operators =
                 operators.map(|one| Approver { key: one.key, name: one.name, person: one.person });
             (operators.collect(), access.settings().await?.approvals)

@@ -2,9 +2,10 @@ use super::*;
 
 #[test]
 fn a_malformed_answer_is_an_error() {
-    let short = v1::AccessClient { key: vec![1], ..v1::AccessClient::default() };
-    assert!(claims::entries_in(v1::Access { clients: vec![short], ..v1::Access::default() }).is_err());
-    assert!(client_key(Entry { id: [1; 32], name: String::new(), data: vec![1] }, false).is_err());
+    let key = PublicKey([1; 32]);
+    let leaves = [(StateKey::KeyRecord(key).to_bytes(), vec![1])].into();
+    assert!(client_key(&Rows { height: 1, time: quorate_types::LedgerTime(0), leaves }, key).is_err());
+    assert!(operator_key(key, b"ann", Some(&[1])).is_err());
     assert!(read_settings(&v1::Access { registry: "secret".to_owned(), ..v1::Access::default() }).is_err());
 }
 

@@ -1,19 +1,17 @@
 //! Tests that reads say what they lack: beside gateways that have pruned blocks, are down, lack
 //! a method, or lie.
 
-use super::links::framed;
+use super::links::{framed, list, one_key};
 use super::*;
-use crate::read::{Changes, ExpiryGap, Followers, Pager, read_all_keys, read_block};
+use crate::read::{Changes, ExpiryGap, Followers, read_block};
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use prost::Message;
-use quorate_api::v1::read_local_request::{KvScan, Query};
 use quorate_types::ErrorCode;
 use std::convert::Infallible;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Clone, Default)]
 struct Mock {
@@ -25,8 +23,6 @@ struct Mock {
     pruned: u64,
     /// Its list of expiring keys, and its value for `may_lack`. `None` if it refuses that list.
     expiring: Option<(Vec<v1::KvEntry>, bool)>,
-    /// The height of its next page of keys, which grows with each page.
-    height: Arc<AtomicU64>,
 }
 
 /// What a node answers that has the blocks from `first_kept` on.
@@ -60,22 +56,8 @@ impl Mock {
                 let page = Some(v1::ReadLocalResponse { entries, height, ..Default::default() });
                 Ok(vec![framed(&v1::ListPage { page, may_lack: *may_lack, proof: None })])
             }
-            ("ReadList", None) => {
-                let v1::ReadListRequest { list, asked_ms, .. } = Message::decode(request).unwrap();
-                let Some(v1::read_list_request::List::Keys(scan)) = list else {
-                    return Err(Status::invalid_argument("no list"));
-                };
-                let key = vec![u8::from(scan.after.is_some())];
-                let page = Some(v1::ReadLocalResponse {
-                    height: self.height.fetch_add(1, Ordering::Relaxed),
-                    entries: vec![v1::KvEntry { key: key.clone(), ..Default::default() }],
-                    more: Some(scan.after.is_none()),
-                    next: key,
-                    asked_ms,
-                    ..Default::default()
-                });
-                Ok(vec![framed(&v1::ListPage { page, may_lack: false, proof: None })])
-            }
+            ("ReadList", None) => Err(Status::invalid_argument("no list")),
+            ("ReadPages", _) => Ok(vec![framed(&one_key(b""))]),
             _ => Err(Status::unimplemented("")),
         }
     }
@@ -173,37 +155,9 @@ async fn a_resumed_watch_reports_an_expiry_or_a_gap() {
 #[tokio::test]
 async fn a_gateway_that_lacks_a_method_is_passed_over_and_at_last_must_be_upgraded() {
     let outdated = &Mock { is_outdated: true, ..Mock::default() };
-    let page = async |mocks: &[&Mock]| {
-        Pager::new(serve(mocks).await).await.page(Query::KvScan(KvScan::default())).await
-    };
+    let page = async |mocks: &[&Mock]| list(&*serve(mocks).await).await;
     assert!(page(&[outdated, outdated, &Mock::default()]).await.is_ok());
     let error = page(&[outdated; 3]).await.unwrap_err();
     assert!(error.to_string().contains("upgrade the nodes"), "{error}");
     assert_eq!(error.failures().iter().filter(|(_, one)| one.has_reason(Reason::Unsupported)).count(), 3);
-}
-
-#[tokio::test]
-async fn a_list_from_several_states_names_its_blocks() {
-    let at = |height| Mock { height: Arc::new(AtomicU64::new(height)), ..Mock::default() };
-    let mut pager = Pager::new(serve(&[&at(7)]).await).await;
-    for after in [None, Some(vec![0])] {
-        pager.page(Query::KvScan(KvScan { after, ..KvScan::default() })).await.unwrap();
-    }
-    let heights = pager.heights();
-    assert_eq!(
-        (heights.first, heights.last, heights.is_snapshot(), pager.is_current()),
-        (7, 8, false, false)
-    );
-    let listing = read_all_keys(&*serve(&[&at(7)]).await, b"", false, 0).await.unwrap();
-    assert_eq!((listing.entries.len(), listing.heights.first, listing.heights.last), (2, 9, 10));
-}
-
-#[tokio::test]
-async fn a_list_waits_for_a_gateway_that_has_fallen_behind_its_first_page() {
-    let mock = Mock { height: Arc::new(AtomicU64::new(7)), ..Mock::default() };
-    let mut pager = Pager::new(serve(&[&mock]).await).await;
-    pager.page(Query::KvScan(KvScan::default())).await.unwrap();
-    mock.height.store(3, Ordering::Relaxed);
-    let next = pager.page(Query::KvScan(KvScan { after: Some(vec![0]), ..KvScan::default() })).await;
-    assert_eq!(next.unwrap().answer.height, 7);
 }

@@ -1,7 +1,8 @@
 //! Tests reads through slow links, and through gateways that are slow on purpose.
 
 use super::*;
-use crate::read::{read_all_keys, read_block};
+use crate::read::read_block;
+use crate::{AppEntry, Client, Listing, Session};
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -9,6 +10,7 @@ use futures_util::stream;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use prost::Message;
+use quorate_types::layout::Writer;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -41,6 +43,25 @@ pub(super) fn framed(message: &impl Message) -> Vec<u8> {
     [&[0][..], &length.to_be_bytes(), &message.encode_to_vec()].concat()
 }
 
+/// The local list that [`list`] asks for, with one key.
+pub(super) fn one_key(value: &[u8]) -> v1::Pages {
+    let rows =
+        Writer::untagged().long(&quorate_types::StateKey::Of("app", b"key").to_bytes()).long(value).finish();
+    v1::Pages {
+        header_hash: vec![0; 32],
+        pages: vec![v1::Page { rows, ..Default::default() }],
+        ..Default::default()
+    }
+}
+
+/// Reads a local list from the gateways of `like`.
+pub(super) async fn list(like: &Pool) -> Result<Listing<AppEntry>, ClientError> {
+    let addresses = Vec::from_iter(like.gateways().iter().map(|gateway| gateway.url.clone()));
+    let client =
+        Client::new(pool(trust_root(), &addresses), None, Session::random(), Duration::MAX, Duration::MAX);
+    client.app_keys("app", "").local().all().await
+}
+
 async fn answer(State(mock): State<Arc<Mock>>, request: Request) -> Response {
     let method = request.uri().path().rsplit('/').next().unwrap().to_owned();
     let request = request.into_body().collect().await.unwrap().to_bytes().slice(5..);
@@ -49,12 +70,7 @@ async fn answer(State(mock): State<Arc<Mock>>, request: Request) -> Response {
     let messages: Vec<Vec<u8>> = match &method[..] {
         "GetStatus" => vec![framed(&status(certified))],
         "GetBlock" => from(v1::GetBlockRequest::decode(request).unwrap().height).take(1).collect(),
-        "ReadList" => {
-            let entries =
-                vec![v1::KvEntry { key: vec![1], value: vec![0; LARGE_BYTES], ..Default::default() }];
-            let page = Some(v1::ReadLocalResponse { entries, more: Some(false), ..Default::default() });
-            vec![framed(&v1::ListPage { page, may_lack: false, proof: None })]
-        }
+        "ReadPages" => vec![framed(&one_key(&vec![0; LARGE_BYTES]))],
         _ => {
             mock.subscriptions.fetch_add(1, Ordering::Relaxed);
             from(v1::SubscribeRequest::decode(request).unwrap().from_height).collect()
@@ -115,8 +131,7 @@ async fn large_answers_arrive_through_slow_links() {
     let blocks = ledger(&trust_root(), vec![vec![put("a", &"x".repeat(LARGE_BYTES))]]);
     let (pool, mocks) = gateways(&[Pace::SlowLink; 4], &blocks).await;
     let mut stream = BlockReader::new(pool.clone(), 1);
-    let reads =
-        async { tokio::join!(stream.next(), read_block(&pool, 1), read_all_keys(&pool, b"", false, 0)) };
+    let reads = async { tokio::join!(stream.next(), read_block(&pool, 1), list(&pool)) };
     let (streamed, read, listed) = ends(reads).await;
     assert_eq!(streamed.unwrap(), read.unwrap());
     assert_eq!(listed.unwrap().entries[0].value.len(), LARGE_BYTES);
@@ -145,14 +160,8 @@ async fn a_gateway_that_drips_bytes_holds_no_read() {
     let paces = [Pace::DripsBytes(PIECE_BYTES), Pace::Fast, Pace::Fast, Pace::Fast];
     let (pool, _) = gateways(&paces, &small_blocks(1)).await;
     let mut stream = BlockReader::new(pool.clone(), 1);
-    let reads = async {
-        tokio::join!(
-            stream.next(),
-            read_block(&pool, 1),
-            read_block(&pool, 2),
-            read_all_keys(&pool, b"", false, 0)
-        )
-    };
+    let reads =
+        async { tokio::join!(stream.next(), read_block(&pool, 1), read_block(&pool, 2), list(&pool)) };
     let (streamed, read, missing, listed) = ends(reads).await;
     assert_eq!(streamed.unwrap(), read.unwrap());
     assert!(matches!(missing, Err(ClientError::NotFound(_))), "{missing:?}");

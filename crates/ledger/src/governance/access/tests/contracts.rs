@@ -14,7 +14,7 @@ use quorate_state::tree::TreeSizes;
 use quorate_types::contracts::{
     ContractChange, ContractKey, ContractRefusal, Module, PART_BYTES, upload_payload,
 };
-use quorate_types::roles::{DEFAULT, Grant, LedgerChange, NO_CALL_OUTPUT};
+use quorate_types::roles::{DEFAULT, Grant, KeyRange, LedgerChange, NO_CALL_OUTPUT, Rights};
 use quorate_types::{
     AccessChange, FailReason, Governance, LedgerTime, Refusal, RegistryMode, TransactionResult, governance,
     raise,
@@ -376,7 +376,9 @@ fn w6_a_failed_engine_makes_no_block() {
     let (machine, now) = (&mut council.ledger.machine, LedgerTime(0));
     let height = machine.height();
     machine.break_engine();
-    assert!(is_engine_failure(&machine.state().query("count", key(1)).unwrap().run(b"a", now).unwrap_err()));
+    assert!(is_engine_failure(
+        &machine.state().keep().query("count", key(1)).unwrap().unwrap().run(b"a", now).unwrap_err()
+    ));
     assert!(is_engine_failure(&machine.try_execute(height.next(), Some(call)).unwrap_err()));
     assert_eq!(machine.height(), height);
 }
@@ -416,7 +418,7 @@ fn w6_a_page_that_cannot_be_read_makes_no_block() {
 }
 
 #[test]
-fn w7_a_query_needs_the_right_to_call_and_changes_nothing() {
+fn w7_a_query_needs_the_right_to_call_or_to_read_and_changes_nothing() {
     let (mut council, _) = Council::with_counter();
     let changes = [
         LedgerChange::RemoveGrant { role: DEFAULT.into(), grant: Grant::EVERYTHING },
@@ -425,16 +427,37 @@ fn w7_a_query_needs_the_right_to_call_and_changes_nothing() {
             grant: Grant { app: Some("count".into()), ..Grant::EVERYTHING },
         },
         LedgerChange::GiveRole { role: "shop".into(), client: key(1) },
+        AccessChange::SetRegistry(RegistryMode::Private).into(),
     ];
     assert_eq!(council.enact(&changes), DONE);
     assert_eq!(council.calls(1, "aee")[0], "1");
     council.rotate(1, 21, false).unwrap();
     let query = |sender, payload| {
-        let query = council.machine().state().query("count", key(sender)).unwrap();
+        let query = council.machine().state().keep().query("count", key(sender)).unwrap().unwrap();
         query.run(payload, LedgerTime(HOUR)).unwrap().execution
     };
     assert_eq!([query(21, b"p"), query(21, b"h")], [Execution::committed("2"), Execution::committed("2")]);
     assert_eq!(query(2, b"a"), Execution::failed(NO_CALL_OUTPUT));
     assert_eq!(council.one_block(&[(2, "count", b"a")]), [failed(FailReason::Application, NO_CALL_OUTPUT)]);
-    assert!(council.machine().state().query("kv", key(1)).is_none());
+    assert!(council.machine().state().keep().query("kv", key(1)).unwrap().is_none());
+
+    let reads = |range| LedgerChange::AddGrant {
+        role: DEFAULT.into(),
+        grant: Grant { app: Some("count".into()), range, rights: Rights::Read },
+    };
+    let mut query_after = |change, sender| {
+        assert_eq!(council.enact(&[change]), DONE);
+        let query = council.machine().state().keep().query("count", key(sender)).unwrap().unwrap();
+        query.run(b"p", LedgerTime(HOUR)).unwrap().execution
+    };
+    assert_eq!(query_after(reads(KeyRange::prefix(b"some")), 2), Execution::failed(NO_CALL_OUTPUT));
+    assert_eq!(
+        query_after(AccessChange::SetRegistry(RegistryMode::Closed).into(), 99),
+        Execution::committed("2")
+    );
+    assert_eq!(
+        query_after(AccessChange::SetRegistry(RegistryMode::Private).into(), 2),
+        Execution::failed(NO_CALL_OUTPUT)
+    );
+    assert_eq!(query_after(reads(KeyRange::ALL), 2), Execution::committed("2"));
 }

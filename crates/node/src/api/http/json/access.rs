@@ -1,33 +1,37 @@
 //! The JSON endpoints that list the clients and operators, and show what each key may do.
 
-use super::escaped::Json;
 use super::freshness::{Freshness, Read};
+use super::paging::{Page, Paging, Start};
 use super::problem::{self, Path, Problem, Query};
 use super::roles::Grant;
+use crate::api::access_log;
 use crate::api::auth::Reader;
 use crate::api::service::Service;
 use axum::Extension;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use quorate_api::json::Bytes;
-use quorate_api::v1;
-use quorate_api::v1::get_access_request::List;
-use quorate_ledger::State as LedgerState;
+use quorate_ledger::{KvScan, State as LedgerState};
 use quorate_proof::{KeyProof, KeyRights};
-use quorate_types::access::counted_approvals;
+use quorate_types::access::{OperatorRecord, counted_approvals};
 use quorate_types::contracts::ContractChange;
 use quorate_types::roles::{LedgerChange, PendingChanges};
-use quorate_types::{AccessChange, KeyRecord, NamedKey, PublicKey, StateKey, rules};
+use quorate_types::{AccessChange, KeyRecord, NamedKey, PublicKey, RegistryMode, StateKey};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::collections::BTreeMap;
 use utoipa::{IntoParams, ToSchema};
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Page {
-    /// List only the entries after this public key or role's name, which is given in hex.
+pub(super) struct RecordsOf {
+    /// List only the entry with this public key or role's name, which is given in hex, and those after it.
     #[serde(default)]
     #[param(pattern = "^([0-9a-fA-F]{2})*$")]
+    from: String,
+    /// Goes on with a list, in place of `from`. Only the path in a page's `next` has a valid value.
+    #[serde(default)]
     after: String,
     /// The largest number of entries in one answer, up to 1,000. If there are more entries, the
     /// answer's field `next` has the path of the next page.
@@ -44,42 +48,31 @@ pub(super) struct Page {
     #[serde(default)]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     wait_ms: Option<u32>,
-    /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
-    #[serde(default)]
-    #[param(value_type = i64, format = "uint64", minimum = 0)]
-    first_height: Option<u64>,
 }
 
 fn thousand() -> u32 {
     1_000
 }
 
-impl Page {
-    pub(super) fn read(&self) -> Result<v1::AccessPage, Problem> {
-        let after =
-            hex::decode(&self.after).map_err(|_| Problem::input("write `after` in hex, as in `next`"))?;
-        Ok(v1::AccessPage { after, limit: self.limit, name: String::new() })
+impl RecordsOf {
+    /// `list` is the list's name in the access log.
+    pub(super) fn paging(self, list: &str) -> Result<Paging, Problem> {
+        access_log::reads(|| json!({ "access": list }));
+        let from = hex::decode(&self.from).map_err(|_| Problem::input("write `from` in hex"))?;
+        let (start, freshness) = (Start::of(from, &self.after)?, Freshness(self.read, self.wait_ms));
+        Ok(Paging { prefix: Vec::new(), start, limit: self.limit, freshness })
     }
+}
 
-    pub(super) fn freshness(&self) -> Freshness {
-        Freshness(self.read, self.wait_ms)
-    }
-
-    /// Whether the state has moved between the list's first page and `found`, and the path of the
-    /// next page.
-    pub(super) fn after(&self, path: &str, found: &v1::Access) -> (bool, Option<String>) {
-        let paging = self.freshness().page(self.first_height, found.height);
-        let next = || paging.next(format!("{path}?limit={}&after={}", self.limit, hex::encode(&found.next)));
-        (paging.has_moved, (!found.next.is_empty()).then(next))
-    }
+pub(super) fn key_record(page: &Page<'_>, key: PublicKey) -> Result<Option<KeyRecord>, Problem> {
+    let leaf = page.leaf(&StateKey::KeyRecord(key).to_bytes())?;
+    Ok(leaf.and_then(|leaf| KeyRecord::from_bytes(&leaf).ok()))
 }
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Clients {
     /// The block whose state this page shows.
     height: u64,
-    /// Whether `height` differs from that of the list's first page.
-    moved: bool,
     /// One of: closed, private, open. In an open ledger, every key may send transactions.
     registry: String,
     clients: Vec<Client>,
@@ -100,38 +93,35 @@ struct Client {
     first: String,
 }
 
-impl From<v1::AccessClient> for Client {
-    fn from(client: v1::AccessClient) -> Self {
-        let record = KeyRecord::from_bytes(&client.record).ok();
-        let key = hex::encode(client.key);
-        Self {
-            frozen: record.as_ref().is_some_and(|record| record.frozen),
-            ends_ms: record.as_ref().and_then(|record| record.ends).map(|ends| ends.0),
-            first: record.map_or_else(|| key.clone(), |record| hex::encode(record.first.0)),
-            key,
-            name: client.name,
-        }
-    }
+fn client_in(page: &Page<'_>, key: &[u8], name: &[u8]) -> Result<Option<Client>, Problem> {
+    let Ok(key) = key.try_into().map(PublicKey) else { return Ok(None) };
+    let record = key_record(page, key)?;
+    Ok(Some(Client {
+        key: hex::encode(key.0),
+        name: String::from_utf8_lossy(name).into_owned(),
+        frozen: record.as_ref().is_some_and(|record| record.frozen),
+        ends_ms: record.as_ref().and_then(|record| record.ends).map(|ends| ends.0),
+        first: hex::encode(record.map_or(key, |record| record.first).0),
+    }))
 }
 
 /// The registered clients, sorted by key.
 #[utoipa::path(
     get,
     path = "/v1/clients",
-    params(Page),
-    responses((status = 200, body = Clients), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
+    params(RecordsOf),
+    responses((status = 200, body = Clients), (status = 400, body = Problem, content_type = problem::TYPE), (status = 410, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
 )]
 pub(super) async fn clients(
     State(service): State<Service>,
-    Query(page): Query<Page>,
+    Query(asked): Query<RecordsOf>,
 ) -> Result<Response, Problem> {
-    let list = Some(List::Clients(page.read()?));
-    let read = page.freshness().records(&service, move |service| {
-        let found = service.access(&v1::GetAccessRequest { list, rules: 0 })?;
-        let (moved, next) = page.after("/v1/clients", &found);
-        let clients = found.clients.into_iter().map(Client::from).collect();
-        let answer = Clients { height: found.height, moved, registry: found.registry, clients, next };
-        Ok((found.height, found.block_time_ms, Json(answer).into_response()))
+    let read = asked.paging("clients")?.answer(&service, |page| {
+        let clients = page.scan(&StateKey::CLIENTS, KvScan::BYTES, client_in)?;
+        let changed = page.leaf(&StateKey::Registry.to_bytes())?;
+        let changed = changed.and_then(|leaf| RegistryMode::from_byte(*leaf.first()?));
+        let registry = changed.unwrap_or(page.service.shared.trust.genesis().registry).name().to_owned();
+        Ok(Clients { height: page.height(), registry, clients, next: page.next("/v1/clients") })
     });
     read.await
 }
@@ -196,8 +186,6 @@ pub(super) fn public_key(text: &str) -> Result<PublicKey, Problem> {
 pub(super) struct Operators {
     /// The block whose state this page shows.
     height: u64,
-    /// Whether a part of this page shows another block than the list's first page.
-    moved: bool,
     /// How many operators must approve a change.
     approvals: u32,
     operators: Vec<Operator>,
@@ -321,59 +309,65 @@ pub(super) fn counted(state: &LedgerState, approvals: &[PublicKey]) -> usize {
     counted_approvals(approvals, |key| state.get(&StateKey::Operator(*key)).map(|_| state.person(*key))).len()
 }
 
-fn proposal(service: &Service, wire: v1::Proposal) -> Option<Proposal> {
-    let pending = PendingChanges::from_bytes(&wire.pending).ok()?;
-    Some(Proposal {
-        id: hex::encode(wire.id),
-        proposer: hex::encode(pending.proposer.0),
-        approvals: pending.approvals.iter().map(|key| hex::encode(key.0)).collect(),
-        approved: counted(&service.shared.state.read(), &pending.approvals),
-        until_ms: pending.until.0,
-        changes: pending.changes.into_iter().map(Change::from).collect(),
-    })
+/// The first key of the person who owns the key `operator`.
+fn person(page: &Page<'_>, operator: PublicKey) -> Result<PublicKey, Problem> {
+    let leaf = page.leaf(&StateKey::OperatorRecord(operator).to_bytes())?;
+    Ok(leaf.and_then(|leaf| OperatorRecord::from_bytes(&leaf).ok()).map_or(operator, |record| record.person))
+}
+
+fn operator_in(page: &Page<'_>, key: &[u8], name: &[u8]) -> Result<Option<Operator>, Problem> {
+    let Ok(key) = key.try_into().map(PublicKey) else { return Ok(None) };
+    let (name, person) = (String::from_utf8_lossy(name).into_owned(), hex::encode(person(page, key)?.0));
+    Ok(Some(Operator { key: hex::encode(key.0), name, person }))
+}
+
+fn proposals(page: &Page<'_>) -> Result<Vec<Proposal>, Problem> {
+    let mut proposals = Vec::new();
+    for leaf in page.state.tree.leaves(&StateKey::ACCESS_PROPOSALS, &[]) {
+        let (key, leaf) = page.checked(leaf)?;
+        let pending =
+            PendingChanges::from_bytes(&leaf).ok().filter(|pending| page.state.time <= pending.until);
+        let Some(pending) = pending else { continue };
+        let mut persons = BTreeMap::new();
+        for key in &pending.approvals {
+            if page.leaf(&StateKey::Operator(*key).to_bytes())?.is_some() {
+                persons.insert(*key, person(page, *key)?);
+            }
+        }
+        proposals.push(Proposal {
+            id: hex::encode(&key[StateKey::ACCESS_PROPOSALS.len()..]),
+            proposer: hex::encode(pending.proposer.0),
+            approvals: pending.approvals.iter().map(|key| hex::encode(key.0)).collect(),
+            approved: counted_approvals(&pending.approvals, |key| persons.get(key).copied()).len(),
+            until_ms: pending.until.0,
+            changes: pending.changes.into_iter().map(Change::from).collect(),
+        });
+    }
+    Ok(proposals)
 }
 
 /// The operators, and the changes that they have proposed.
 #[utoipa::path(
     get,
     path = "/v1/operators",
-    params(Page),
-    responses((status = 200, body = Operators), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
+    params(RecordsOf),
+    responses((status = 200, body = Operators), (status = 400, body = Problem, content_type = problem::TYPE), (status = 410, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
 )]
 pub(super) async fn operators(
     State(service): State<Service>,
-    Query(page): Query<Page>,
+    Query(asked): Query<RecordsOf>,
 ) -> Result<Response, Problem> {
-    page.freshness().records(&service, move |service| operator_page(service, &page)).await
-}
-
-fn operator_page(service: &Service, page: &Page) -> Result<(u64, u64, Response), Problem> {
-    let ask = |list| service.access(&v1::GetAccessRequest { list: Some(list), rules: rules::NEWEST });
-    let found = ask(List::Operators(page.read()?))?;
-    let (mut proposals, mut after, mut newest) =
-        (Vec::new(), Vec::new(), (found.height, found.block_time_ms));
-    while page.after.is_empty() {
-        let some = ask(List::Proposals(v1::AccessPage { after, ..v1::AccessPage::default() }))?;
-        proposals.extend(some.proposals.into_iter().filter_map(|wire| proposal(service, wire)));
-        (after, newest) = (some.next, (some.height, some.block_time_ms));
-        if after.is_empty() {
-            break;
-        }
-    }
-    let operator = |found: v1::AccessOperator| Operator {
-        key: hex::encode(found.key),
-        name: found.name,
-        person: hex::encode(found.person),
-    };
-    let (moved, next) = page.after("/v1/operators", &found);
-    let answer = Operators {
-        height: found.height,
-        // The proposals are read after the operators, so a block can come between them.
-        moved: moved || newest.0 != found.height,
-        approvals: found.approvals,
-        operators: found.operators.into_iter().map(operator).collect(),
-        next,
-        proposals,
-    };
-    Ok((newest.0, newest.1, Json(answer).into_response()))
+    let read = asked.paging("operators")?.answer(&service, |page| {
+        let operators = page.scan(&StateKey::OPERATORS, KvScan::BYTES, operator_in)?;
+        let changed = page.leaf(&StateKey::Approvals.to_bytes())?.and_then(|leaf| leaf[..].try_into().ok());
+        let first = page.service.shared.trust.genesis().approvals.max(1);
+        Ok(Operators {
+            height: page.height(),
+            approvals: changed.map_or(first, u16::from_be_bytes).into(),
+            operators,
+            next: page.next("/v1/operators"),
+            proposals: if page.is_first() { proposals(page)? } else { Vec::new() },
+        })
+    });
+    read.await
 }

@@ -3,19 +3,20 @@
 use super::escaped::Json;
 use super::freshness::{Freshness, Read};
 use super::input::Encoding;
-use super::lists::{hundred, page_after, range};
+use super::lists::hundred;
+use super::paging::{Paging, Start};
 use super::problem::{self, Path, Problem, Query};
 use super::shapes::ApplicationEntry;
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
 use crate::api::http::paths::escaped;
-use crate::api::lists::apps::{AppPage, PAGE_BYTES, app_page, is_app_name};
-use crate::api::reads::max_entries;
+use crate::api::lists::apps::{PAGE_BYTES, is_app_name};
 use crate::api::service::Service;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use quorate_api::json::Bytes;
+use quorate_types::operation::StoredValue;
 use quorate_types::{StateKey, coord, operation};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -113,19 +114,18 @@ pub(super) struct KeysOf {
     /// List only the keys that begin with this prefix.
     #[serde(default)]
     prefix: String,
-    /// List only the keys that come after this one.
+    /// List only this key, and those that come after it.
+    #[serde(default)]
+    from: String,
+    /// Goes on with a list, in place of `from`. Only the path in a page's `next` has a valid value.
     #[serde(default)]
     after: String,
-    /// Whether an empty `after` means the empty key, and not the start of the list.
-    #[serde(default)]
-    after_empty: bool,
     /// The largest number of entries in one answer, up to 1,000. An answer is also limited to about
-    /// 1 MiB, or 3 MiB for `kv`. If more entries may follow, the answer's field `next` has the path
-    /// of the next page.
+    /// 1 MiB. If more entries may follow, the answer's field `next` has the path of the next page.
     #[serde(default = "hundred")]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     limit: u32,
-    /// The encoding of `prefix` and `after`.
+    /// The encoding of `prefix` and `from`.
     #[serde(default)]
     #[param(inline)]
     encoding: Encoding,
@@ -139,10 +139,6 @@ pub(super) struct KeysOf {
     #[serde(default)]
     #[param(value_type = i64, minimum = 0, maximum = 4294967295_u32)]
     wait_ms: Option<u32>,
-    /// The `height` of the list's first page, which `next` passes on. It decides `moved`.
-    #[serde(default)]
-    #[param(value_type = i64, format = "uint64", minimum = 0)]
-    first_height: Option<u64>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -151,8 +147,6 @@ pub(super) struct ApplicationKeys {
     app: String,
     /// The block whose state this page shows.
     height: u64,
-    /// Whether `height` differs from that of the list's first page.
-    moved: bool,
     entries: Vec<ApplicationKey>,
     /// The path of the next page; null if there are no more entries.
     next: Option<String>,
@@ -173,6 +167,7 @@ pub(super) struct ApplicationKey {
         (status = 200, body = ApplicationKeys),
         (status = 400, body = Problem, content_type = problem::TYPE),
         (status = 404, body = Problem, content_type = problem::TYPE, description = "this replica knows no application `app`"),
+        (status = 410, body = Problem, content_type = problem::TYPE),
         (status = 503, body = Problem, content_type = problem::TYPE)
     )
 )]
@@ -181,31 +176,21 @@ pub(super) async fn app_list(
     Extension(reader): Extension<Reader>,
     Query(asked): Query<KeysOf>,
 ) -> Result<Response, Problem> {
-    let (prefix, after) = range(asked.encoding, &asked.prefix, &asked.after, asked.after_empty)?;
-    let (freshness, app) =
-        (Freshness(asked.read, asked.wait_ms), meant(&service, asked.app.as_deref(), &prefix)?);
+    let KeysOf { app: named, prefix, from, after, limit, encoding, read, wait_ms } = asked;
+    let (prefix, start) = (encoding.read(prefix)?, Start::of(encoding.read(from)?, &after)?);
+    let app = meant(&service, named.as_deref(), &prefix)?;
     access_log::reads(|| json!({ "app": app, "keys": access_log::text(&prefix) }));
     reader.needs([Need::prefix(key_of(&app, &prefix))])?;
-    let read = freshness.slowly(&service, move |service, state| {
-        check_known(service, asked.app.as_deref())?;
-        let (after, most) = (after.as_deref(), max_entries(asked.limit));
-        let found = if app == operation::APP {
-            let found = service.or_stop(state.kv_scan(&prefix, after, most, true))?;
-            let entries = found.entries.into_iter().map(|(key, stored)| (key, stored.value)).collect();
-            AppPage { entries, next: found.next }
-        } else {
-            service.or_stop(app_page(state, &app, &prefix, after, (most, PAGE_BYTES)))?
-        };
-        let height = state.height.get();
-        let paging = freshness.page(asked.first_height, height);
-        let next = found.next.map(|last| {
-            let page = page_after("/v1/app", &prefix, &last, asked.limit);
-            paging.next(format!("{page}&app={}", escaped(app.as_bytes())))
-        });
-        let entry =
-            |(key, value): (Vec<u8>, Vec<u8>)| ApplicationKey { key: key.into(), value: value.into() };
-        let entries = found.entries.into_iter().map(entry).collect();
-        Ok(Json(ApplicationKeys { app, height, moved: paging.has_moved, entries, next }).into_response())
+    let paging = Paging { prefix, start, limit, freshness: Freshness(read, wait_ms) };
+    let read = paging.answer(&service, move |page| {
+        check_known(page.service, named.as_deref())?;
+        let entries = page.scan(&key_of(&app, &[]).to_bytes(), PAGE_BYTES, |_, key, leaf| {
+            let stored = || StoredValue::from_bytes(leaf).ok().map(|stored| stored.value);
+            let value = if app == operation::APP { stored() } else { Some(leaf.to_vec()) };
+            Ok(value.map(|value| ApplicationKey { key: key.to_vec().into(), value: value.into() }))
+        })?;
+        let next = page.next("/v1/app").map(|next| format!("{next}&app={}", escaped(app.as_bytes())));
+        Ok(ApplicationKeys { app, height: page.height(), entries, next })
     });
     read.await
 }

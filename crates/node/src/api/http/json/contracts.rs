@@ -10,7 +10,7 @@ use crate::api::service::Service;
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_api::json::{Bytes, fail_text};
 use quorate_api::v1;
@@ -85,7 +85,8 @@ pub(super) struct ContractAnswer {
 }
 
 /// Runs a call of a contract on this replica's state, and discards its writes. The body is the payload.
-/// On every ledger, the request needs an access token, whose key is the call's sender.
+/// The call's sender is the key of the access token, or 32 zeros without one. A private ledger demands a
+/// token, and the right to call the contract or to read all its keys.
 #[utoipa::path(
     post,
     path = "/v1/query/{contract}",
@@ -94,7 +95,7 @@ pub(super) struct ContractAnswer {
     responses(
         (status = 200, body = ContractAnswer, description = "what the call would do, even if it would fail"),
         (status = 400, body = Problem, content_type = problem::TYPE),
-        (status = 401, body = Problem, content_type = problem::TYPE, description = "the request has no valid access token"),
+        (status = 401, body = Problem, content_type = problem::TYPE, description = "the access token is invalid, or a private ledger has got none"),
         (status = 404, body = Problem, content_type = problem::TYPE, description = "the ledger has no such contract"),
         (status = 413, body = Problem, content_type = problem::TYPE, description = "the payload is larger than any transaction"),
         (status = 503, body = Problem, content_type = problem::TYPE)
@@ -105,9 +106,13 @@ pub(super) async fn query(
     Extension(reader): Extension<Reader>,
     Path(name): Path<String>,
     Query(asked): Query<Fresh>,
+    headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    reader.key()?;
+    // An invalid token must not make it the query of another sender.
+    if headers.contains_key(header::AUTHORIZATION) {
+        reader.key()?;
+    }
     let most = service.shared.trust.genesis().parameters.max_transaction_bytes as usize;
     let too_large =
         |_| Problem::new(StatusCode::PAYLOAD_TOO_LARGE, format!("a payload may have at most {most} bytes"));

@@ -10,16 +10,17 @@ use utoipa::openapi::{Content, OpenApi, Ref, RefOr, ResponseBuilder};
 const TOKEN: &str = "token";
 
 /// OpenAPI demands a description of each response. These apply where a route gives none.
-const MEANINGS: [(&str, &str); 5] = [
+const MEANINGS: [(&str, &str); 6] = [
     ("200", "success"),
     ("400", "the request is malformed"),
     ("404", "there is no such item"),
+    ("410", "this node no longer keeps the state of the list: begin it again"),
     ("415", "the body is not declared as JSON"),
     ("503", "this node cannot serve the request now"),
 ];
 
 pub(super) fn complete(description: &mut OpenApi) {
-    let how = "Only a private ledger, and a query of a contract, need it. `quorate key token` prints the whole header.";
+    let how = "Only a private ledger needs it. In a query of a contract, it names the sender. `quorate key token` prints the whole header.";
     let scheme = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("authorization", how)));
     description.components.get_or_insert_default().add_security_scheme(TOKEN, scheme);
     let refusal = |why: &str| {
@@ -47,11 +48,10 @@ pub(super) fn complete(description: &mut OpenApi) {
                 Demand::Everything => ", or the client's roles lack the right to read all applications",
             };
             let why = format!("the ledger is private, and the request has no valid access token{or}");
-            // The empty requirement makes the token optional. A route that always needs one says so itself.
-            let optional = (!responses.contains_key("401")).then(SecurityRequirement::default);
             responses.entry("401".to_owned()).or_insert_with(|| refusal(&why));
+            // The empty requirement makes the token optional.
             let token = SecurityRequirement::new(TOKEN, Vec::<String>::new());
-            operation.security = Some(optional.into_iter().chain([token]).collect());
+            operation.security = Some(vec![SecurityRequirement::default(), token]);
         }
     }
 }

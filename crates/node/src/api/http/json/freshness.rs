@@ -2,7 +2,9 @@
 
 use super::input::DEFAULT_WAIT_MS;
 use super::problem::Problem;
+use crate::api::contracts::BLOCK_WAIT;
 use crate::api::service::Service;
+use crate::pipeline::pages::asking;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use quorate_api::v1;
@@ -64,6 +66,15 @@ fn not_current(service: &Service, why: &str) -> Problem {
     Problem::not_current(format!("this gateway cannot tell that its state is current: {why}"))
 }
 
+fn about(service: &Service, height: u64, block_time_ms: u64) -> v1::ReadLocalResponse {
+    v1::ReadLocalResponse {
+        height,
+        block_time_ms,
+        silent_ms: service.shared.silence_ms(),
+        ..Default::default()
+    }
+}
+
 /// A way to read, with the client's limit on the wait.
 #[derive(Clone, Copy)]
 pub(super) struct Freshness(pub(super) Read, pub(super) Option<u32>);
@@ -88,6 +99,41 @@ impl Freshness {
         service.slowly(move |service| self.answer(service, state, read)).await
     }
 
+    /// Like [`Freshness::slowly`], for a page of a list. A later page names the `anchor`, the block of the first.
+    /// `read` also returns whether the list goes on.
+    pub(super) async fn page(
+        self,
+        service: &Service,
+        anchor: Option<Seq>,
+        read: impl FnOnce(&Service, &Snapshot) -> Result<(bool, Response), Problem> + Send + 'static,
+    ) -> Result<Response, Problem> {
+        let begin = move |service: &Service| {
+            service.check_readable()?;
+            let hold = asking::Read::local(&service.shared, anchor);
+            service.kept_state(hold.anchor).map(|kept| (hold, kept.snapshot))
+        };
+        // The first page has shown that the list is current.
+        let caught_up = match anchor {
+            None => self.catch_up(service).await?,
+            Some(_) => (self.0 == Read::Current).then(|| CaughtUp { deadline: Instant::now() + BLOCK_WAIT }),
+        };
+        let mut begun = None;
+        if let Some(caught_up) = caught_up {
+            let (hold, state) = begin(service)?;
+            caught_up.certified(service, state.height).await?;
+            begun = Some((hold, state));
+        }
+        let answer = move |service: &Service| -> Result<Response, Problem> {
+            let (mut hold, state) = begun.map_or_else(|| begin(service), Ok)?;
+            let page = read(service, &state).map(|(goes_on, response)| {
+                hold.goes_on = goes_on;
+                response
+            });
+            Ok((self.headers(&about(service, state.height.get(), state.time.0)), page).into_response())
+        };
+        service.slowly(answer).await
+    }
+
     /// Answers a slow read of the ledger's own records, such as its members, which no snapshot
     /// lists. `read` also returns the height and the time of the newest block that it has seen.
     pub(super) async fn records(
@@ -109,9 +155,7 @@ impl Freshness {
         if let Some(caught_up) = caught_up {
             caught_up.certified(service, Seq::new(height)).await?;
         }
-        let silent_ms = service.shared.silence_ms();
-        let about = v1::ReadLocalResponse { height, block_time_ms, silent_ms, ..Default::default() };
-        Ok((self.headers(&about), response).into_response())
+        Ok((self.headers(&about(service, height, block_time_ms)), response).into_response())
     }
 
     /// Does nothing for a local read.
@@ -164,29 +208,12 @@ impl Freshness {
         headers
     }
 
-    /// Relates a page from the state at `height` to the first page of its list.
-    pub(super) fn page(self, first_height: Option<u64>, height: u64) -> Paging {
-        let first_height = first_height.unwrap_or(height);
-        Paging { freshness: self, first_height, has_moved: height != first_height }
-    }
-}
-
-/// What a page hands on to the next one.
-pub(super) struct Paging {
-    freshness: Freshness,
-    first_height: u64,
-    /// Whether this page shows another state than the first.
-    pub(super) has_moved: bool,
-}
-
-impl Paging {
-    /// Completes `address`, the path and query of the next page.
-    pub(super) fn next(&self, address: String) -> String {
-        let read = match self.freshness {
-            Freshness(Read::Local, _) => "&read=local".to_owned(),
-            Freshness(Read::Current, None) => "&read=current".to_owned(),
-            Freshness(Read::Current, Some(wait_ms)) => format!("&read=current&wait_ms={wait_ms}"),
-        };
-        format!("{address}&first_height={}{read}", self.first_height)
+    /// Completes `address`, the path and query of a list's next page.
+    pub(super) fn next(self, address: &str) -> String {
+        match self {
+            Self(Read::Local, _) => format!("{address}&read=local"),
+            Self(Read::Current, None) => address.to_owned(),
+            Self(Read::Current, Some(wait_ms)) => format!("{address}&wait_ms={wait_ms}"),
+        }
     }
 }

@@ -116,9 +116,9 @@ impl Encoding {
         }
     }
 
-    /// An encoding that can represent every byte string in `all`.
-    fn of<'b>(mut all: impl Iterator<Item = &'b [u8]>) -> Self {
-        if all.all(|bytes| std::str::from_utf8(bytes).is_ok()) { Self::Text } else { Self::Hex }
+    /// An encoding that can represent `bytes`.
+    fn of(bytes: &[u8]) -> Self {
+        if std::str::from_utf8(bytes).is_ok() { Self::Text } else { Self::Hex }
     }
 
     fn write(self, bytes: &[u8]) -> String {
@@ -129,25 +129,19 @@ impl Encoding {
     }
 }
 
-/// Builds the relative URL of a list's next page. `names` holds the query parameters as (name,
-/// value) pairs. Each value is a key or a topic in raw bytes, which this function encodes for the
-/// URL.
-pub(super) fn next_page(path: &str, names: &[(&str, &[u8])], limit: u32) -> String {
-    let encoding = Encoding::of(names.iter().map(|(_, bytes)| *bytes));
-    let names = names.iter().filter(|(_, bytes)| !bytes.is_empty());
-    let mut address = format!("{path}?limit={limit}");
-    for (name, bytes) in names {
-        address.extend(["&", name, "=", &encoding.write(bytes)]);
+/// The path and query of a list's first page.
+pub(super) fn first_page(path: &str, prefix: &[u8], limit: u32) -> String {
+    let (address, encoding) = (format!("{path}?limit={limit}"), Encoding::of(prefix));
+    match encoding {
+        _ if prefix.is_empty() => address,
+        Encoding::Text => format!("{address}&prefix={}", encoding.write(prefix)),
+        Encoding::Hex => format!("{address}&prefix={}&encoding=hex", encoding.write(prefix)),
     }
-    if encoding == Encoding::Hex {
-        address.push_str("&encoding=hex");
-    }
-    address
 }
 
 /// The path and query of the next page of a topic's entries.
 pub(super) fn next_entries(topic: &[u8], from: u64, limit: u32) -> String {
-    let encoding = Encoding::of(std::iter::once(topic));
+    let encoding = Encoding::of(topic);
     let end = if encoding == Encoding::Hex { "&encoding=hex" } else { "" };
     format!("/v1/topics/{}?from={from}&limit={limit}{end}", encoding.write(topic))
 }

@@ -3,18 +3,17 @@
 use super::escaped::Json;
 use super::freshness::Freshness;
 use super::input::Written;
-use super::lists::{ListOf, page_after};
+use super::lists::ListOf;
+use super::paging::now;
 use super::problem::{self, Path, Problem, Query};
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
-use crate::api::lists::{self, LeasePage};
-use crate::api::reads::max_entries;
 use crate::api::service::Service;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use quorate_api::json::Bytes;
-use quorate_ledger::Snapshot;
+use quorate_ledger::KvScan;
 use quorate_types::{LedgerTime, StateKey};
 use serde::Serialize;
 use serde_json::json;
@@ -58,17 +57,9 @@ pub(super) struct NamedLease {
 pub(super) struct Leases {
     /// The block whose state this page shows.
     height: u64,
-    /// Whether `height` differs from that of the list's first page.
-    moved: bool,
     leases: Vec<NamedLease>,
     /// The path of the next page; null if there are no more leases.
     next: Option<String>,
-}
-
-/// The time by which leases count as ended. No block marks the end of a lease (K6), so the time of
-/// an idle ledger would keep a lease for ever.
-fn now(service: &Service, state: &Snapshot) -> LedgerTime {
-    state.time.max(LedgerTime(service.shared.clock.now_ms()))
 }
 
 fn held(leaf: &[u8], now: LedgerTime) -> Option<Lease> {
@@ -104,26 +95,22 @@ pub(super) async fn lease(
     get,
     path = "/v1/leases",
     params(ListOf),
-    responses((status = 200, body = Leases), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
+    responses((status = 200, body = Leases), (status = 400, body = Problem, content_type = problem::TYPE), (status = 410, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
 )]
 pub(super) async fn leases(
     State(service): State<Service>,
     Extension(reader): Extension<Reader>,
     Query(asked): Query<ListOf>,
 ) -> Result<Response, Problem> {
-    let (freshness, (prefix, after)) = (asked.freshness(), asked.range()?);
-    access_log::reads(|| json!({ "locks": access_log::text(&prefix) }));
-    reader.needs([Need::prefix(StateKey::Lease(&prefix))])?;
-    let read = freshness.slowly(&service, move |service, state| {
-        let page =
-            lists::leases(state, &prefix, after.as_deref(), max_entries(asked.limit), now(service, state));
-        let (LeasePage { held, next: last }, height) = (service.or_stop(page)?, state.height.get());
-        let named =
-            |(name, lease): (Vec<u8>, _)| NamedLease { name: name.into(), lease: Some(Lease::from(lease)) };
-        let leases = held.into_iter().map(named).collect();
-        let paging = freshness.page(asked.first_height, height);
-        let next = last.map(|last| paging.next(page_after("/v1/leases", &prefix, &last, asked.limit)));
-        Ok(Json(Leases { height, moved: paging.has_moved, leases, next }).into_response())
+    let paging = asked.paging()?;
+    access_log::reads(|| json!({ "locks": access_log::text(&paging.prefix) }));
+    reader.needs([Need::prefix(StateKey::Lease(&paging.prefix))])?;
+    let read = paging.answer(&service, |page| {
+        let leases = page.scan(&StateKey::Lease(&[]).to_bytes(), KvScan::BYTES, |page, name, leaf| {
+            Ok(held(leaf, page.now)
+                .map(|lease| NamedLease { name: name.to_vec().into(), lease: Some(lease) }))
+        })?;
+        Ok(Leases { height: page.height(), leases, next: page.next("/v1/leases") })
     });
     read.await
 }

@@ -173,7 +173,9 @@ impl From<ErrorCode> for Problem {
 
 impl From<tonic::Status> for Problem {
     fn from(status: tonic::Status) -> Self {
+        let reason = Cause::of(&status).map(|cause| cause.reason);
         let code = match status.code() {
+            _ if reason == Some(Reason::StateGone) => StatusCode::GONE,
             tonic::Code::InvalidArgument => StatusCode::BAD_REQUEST,
             tonic::Code::Unauthenticated => StatusCode::UNAUTHORIZED,
             tonic::Code::NotFound => StatusCode::NOT_FOUND,
@@ -183,13 +185,14 @@ impl From<tonic::Status> for Problem {
             | tonic::Code::ResourceExhausted => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        let problem = match Cause::of(&status).map(|cause| cause.reason) {
+        let problem = match reason {
             // For the other reasons, the standard advice of their code would mislead.
             Some(
                 reason @ (Reason::BlockPruned
                 | Reason::EntryPruned
                 | Reason::BlockDamaged
                 | Reason::NoBlock
+                | Reason::StateGone
                 | Reason::MissingRight
                 | Reason::NotRegistered),
             ) => Self { status: code.as_u16(), detail: status.message().to_owned(), ..reason.code().into() },

@@ -1,23 +1,27 @@
 //! The JSON endpoints that list the applications and roles, and show what a client may do.
 
-use super::access::{Page, public_key};
+use super::access::{RecordsOf, key_record, public_key};
 use super::escaped::Json;
 use super::freshness::Freshness;
 use super::input::Fresh;
+use super::paging::Page;
 use super::problem::{self, Path, Problem, Query};
-use crate::api::access::access;
 use crate::api::access_log;
 use crate::api::service::Service;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use quorate_api::roles::role_from;
 use quorate_api::v1;
-use quorate_api::v1::get_access_request::List;
+use quorate_ledger::KvScan;
+use quorate_types::roles::{RoleKey, RoleNames, RoleRecord};
 use quorate_types::state::{KV_ENTRY, KV_LEASE, KV_TOPIC};
-use quorate_types::{LedgerTime, operation, roles};
+use quorate_types::{LedgerTime, PublicKey, StateKey, operation, roles};
 use serde::Serialize;
 use serde_json::json;
+use std::collections::BTreeSet;
 use utoipa::ToSchema;
+
+/// A page of roles ends once it has this many grants.
+const PAGE_GRANTS: usize = 10_000;
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Applications {
@@ -115,31 +119,56 @@ impl From<roles::Role> for Role {
 pub(super) struct Roles {
     /// The block whose state this page shows.
     height: u64,
-    /// Whether `height` differs from that of the list's first page.
-    moved: bool,
     roles: Vec<Role>,
     /// The path of the next page; null if there are no more roles.
     next: Option<String>,
+}
+
+fn role_in(page: &Page<'_>, name: &str) -> Result<roles::Role, Problem> {
+    let leaf = page.leaf(&RoleKey::Role(name).to_bytes())?;
+    let Some(record) = leaf.and_then(|leaf| RoleRecord::from_bytes(&leaf).ok()) else {
+        return Ok(roles::Role::unchanged(name));
+    };
+    let prefix = RoleKey::grants_of(name);
+    let keys: Vec<_> = page.checked(page.state.tree.keys(&prefix, &[]).collect())?;
+    let grants = keys.iter().filter_map(|key| roles::Grant::from_bytes(&key[prefix.len()..]).ok());
+    Ok(roles::Role::new(name, record.budget, grants.collect()))
+}
+
+fn roles_in(page: &mut Page<'_>) -> Result<Vec<Role>, Problem> {
+    let (from, most) = page.bounds();
+    let keys = page.state.tree.keys(&RoleKey::ROLES, &[&RoleKey::ROLES[..], from].concat()).take(most + 1);
+    let keys: Vec<_> = page.checked(keys.collect())?;
+    // `default` has no leaf until operators change it.
+    let default = Some(roles::DEFAULT).filter(|name| name.as_bytes() >= from);
+    let names = BTreeSet::from_iter(keys.iter().filter_map(|key| RoleKey::role_in(key)).chain(default));
+    let (mut listed, mut grants) = (Vec::new(), 0);
+    for name in names {
+        if listed.len() == most || grants >= PAGE_GRANTS {
+            page.rest = Some(name.into());
+            break;
+        }
+        let role = role_in(page, name)?;
+        grants += role.grants.len();
+        listed.push(role.into());
+    }
+    Ok(listed)
 }
 
 /// The roles, sorted by name. Every key has the role `default`.
 #[utoipa::path(
     get,
     path = "/v1/roles",
-    params(Page),
-    responses((status = 200, body = Roles), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
+    params(RecordsOf),
+    responses((status = 200, body = Roles), (status = 400, body = Problem, content_type = problem::TYPE), (status = 410, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
 )]
 pub(super) async fn list(
     State(service): State<Service>,
-    Query(page): Query<Page>,
+    Query(asked): Query<RecordsOf>,
 ) -> Result<Response, Problem> {
-    let list = Some(List::Roles(page.read()?));
-    let read = page.freshness().records(&service, move |service| {
-        let found = service.access(&v1::GetAccessRequest { list, rules: 0 })?;
-        let (moved, next) = page.after("/v1/roles", &found);
-        let roles = found.roles.into_iter().filter_map(role_from).map(Role::from).collect();
-        let answer = Roles { height: found.height, moved, roles, next };
-        Ok((found.height, found.block_time_ms, Json(answer).into_response()))
+    let read = asked.paging("roles")?.answer(&service, |page| {
+        let roles = roles_in(page)?;
+        Ok(Roles { height: page.height(), roles, next: page.next("/v1/roles") })
     });
     read.await
 }
@@ -148,8 +177,6 @@ pub(super) async fn list(
 pub(super) struct HeldRole {
     /// The block whose state this page shows.
     height: u64,
-    /// Whether `height` differs from that of the list's first page.
-    moved: bool,
     role: Role,
     /// The clients and operators that have the role. Empty for `default`, which all have.
     holders: Vec<Holder>,
@@ -165,32 +192,34 @@ struct Holder {
     name: String,
 }
 
+fn holder(page: &Page<'_>, key: PublicKey) -> Result<Holder, Problem> {
+    let client = page.leaf(&StateKey::Client(key).to_bytes())?;
+    let name = match client.or(page.leaf(&StateKey::Operator(key).to_bytes())?) {
+        Some(name) => String::from_utf8_lossy(&name).into_owned(),
+        None => key_record(page, key)?.map(|record| record.name).unwrap_or_default(),
+    };
+    Ok(Holder { key: hex::encode(key.0), name })
+}
+
 /// One role and its holders. A role that operators have never named is empty.
 #[utoipa::path(
     get,
     path = "/v1/roles/{name}",
-    params(("name" = String, Path, description = "the name of the role, percent-encoded; slashes need no encoding"), Page),
-    responses((status = 200, body = HeldRole), (status = 400, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
+    params(("name" = String, Path, description = "the name of the role, percent-encoded; slashes need no encoding"), RecordsOf),
+    responses((status = 200, body = HeldRole), (status = 400, body = Problem, content_type = problem::TYPE), (status = 410, body = Problem, content_type = problem::TYPE), (status = 503, body = Problem, content_type = problem::TYPE))
 )]
 pub(super) async fn role(
     State(service): State<Service>,
     Path(name): Path<String>,
-    Query(page): Query<Page>,
+    Query(asked): Query<RecordsOf>,
 ) -> Result<Response, Problem> {
-    access_log::reads(|| json!({ "access": "holders" }));
-    let list = Some(List::Holders(v1::AccessPage { name: name.clone(), ..page.read()? }));
-    let read = page.freshness().records(&service, move |service| {
-        service.check_readable()?;
-        let (role, found) = {
-            let state = service.shared.state.read();
-            (state.role(&name), access(&state, &v1::GetAccessRequest { list, rules: 0 }, state.time()))
-        };
-        let path = format!("/v1/roles/{}", crate::api::http::paths::escaped(name.as_bytes()));
-        let (moved, next) = page.after(&path, &found);
-        let holder = |v1::AccessClient { key, name, .. }| Holder { key: hex::encode(key), name };
-        let holders = found.clients.into_iter().map(holder).collect();
-        let answer = HeldRole { height: found.height, moved, role: role.into(), holders, next };
-        Ok((found.height, found.block_time_ms, Json(answer).into_response()))
+    let read = asked.paging("holders")?.answer(&service, move |page| {
+        let holders = page.scan(&RoleKey::CLIENT_ROLES, KvScan::BYTES, |page, key, leaf| {
+            let has_role = RoleNames::in_leaf(leaf).any(|held| held == name);
+            key.try_into().ok().filter(|_| has_role).map(|key| holder(page, PublicKey(key))).transpose()
+        })?;
+        let next = page.next(&format!("/v1/roles/{}", crate::api::http::paths::escaped(name.as_bytes())));
+        Ok(HeldRole { height: page.height(), role: role_in(page, &name)?.into(), holders, next })
     });
     read.await
 }

@@ -45,8 +45,6 @@ pub(super) struct ApplicationEntry {
 pub(super) struct Listed {
     /// The block whose state this page shows.
     pub(super) height: u64,
-    /// Whether `height` differs from that of the list's first page.
-    pub(super) moved: bool,
     pub(super) entries: Vec<Entry>,
     /// The path of the next page; null if there are no more entries.
     pub(super) next: Option<String>,
@@ -56,8 +54,6 @@ pub(super) struct Listed {
 pub(super) struct Topics {
     /// The block whose state this page shows.
     pub(super) height: u64,
-    /// Whether `height` differs from that of the list's first page.
-    pub(super) moved: bool,
     pub(super) topics: Vec<Topic>,
     /// The path of the next page; null if there are no more topics.
     pub(super) next: Option<String>,
@@ -72,9 +68,9 @@ pub(super) struct Topic {
     running_hash: String,
 }
 
-impl From<v1::TopicInfo> for Topic {
-    fn from(info: v1::TopicInfo) -> Self {
-        Self { topic: info.topic.into(), length: info.length, running_hash: hex::encode(info.hash) }
+impl From<(Vec<u8>, quorate_types::TopicLeaf)> for Topic {
+    fn from((topic, leaf): (Vec<u8>, quorate_types::TopicLeaf)) -> Self {
+        Self { topic: topic.into(), length: leaf.length, running_hash: hex::encode(leaf.running_hash.0) }
     }
 }
 
@@ -82,8 +78,6 @@ impl From<v1::TopicInfo> for Topic {
 pub(super) struct TopicEntries {
     /// The block whose state this page shows.
     pub(super) height: u64,
-    /// Whether `height` differs from that of the list's first page.
-    pub(super) moved: bool,
     topic: Bytes,
     /// The number of entries that the topic has.
     length: u64,
@@ -94,13 +88,13 @@ pub(super) struct TopicEntries {
 
 impl TopicEntries {
     pub(super) fn new(
-        (height, moved): (u64, bool),
+        height: u64,
         (topic, length): (Vec<u8>, u64),
         entries: Vec<v1::TopicEntry>,
         next: Option<String>,
     ) -> Self {
         let entries = entries.into_iter().map(TopicEntry::from).collect();
-        Self { height, moved, topic: topic.into(), length, entries, next }
+        Self { height, topic: topic.into(), length, entries, next }
     }
 }
 

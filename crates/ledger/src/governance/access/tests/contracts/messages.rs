@@ -4,7 +4,7 @@ use super::{Council, DONE, HOUR, Why, deploy, pause, refused, text};
 use crate::Execution;
 use crate::testing::key;
 use quorate_types::roles::{DEFAULT, Grant, LedgerChange};
-use quorate_types::{AccessChange, LedgerTime, StateKey, TransactionResult};
+use quorate_types::{AccessChange, LedgerTime, RegistryMode, StateKey, TransactionResult};
 
 /// A call or a message is a script, of which the contract takes the first step. It also appends the second byte
 /// of its sender and that step to its key `l`. It returns its name, unless the step says otherwise.
@@ -64,6 +64,8 @@ const SCRIPT: &str = r#"(module
 impl Council {
     fn with_scripts() -> Self {
         let mut council = Self::with_rules(1, 7);
+        // Elsewhere a query needs no right.
+        assert_eq!(council.enact(&[AccessChange::SetRegistry(RegistryMode::Private).into()]), DONE);
         ["c1", "c2", "c3"].into_iter().for_each(|name| assert_eq!(council.run_as(name, SCRIPT), DONE));
         council
     }
@@ -77,7 +79,7 @@ impl Council {
     fn result(&mut self, sender: u8, script: &[u8]) -> TransactionResult {
         // The reserves fill meanwhile.
         self.idle(2_000);
-        let query = self.machine().state().query("c1", key(sender)).unwrap();
+        let query = self.machine().state().keep().query("c1", key(sender)).unwrap().unwrap();
         let call = self.transaction(sender, "c1", script.into());
         let block = self.ledger.block(self.ledger.time(), vec![call]);
         let answer = query.run(script, block.header.time).unwrap();
@@ -223,7 +225,7 @@ fn w9_a_contract_learns_the_client_of_any_key() {
 #[test]
 fn w7_a_query_sees_contracts_and_rights_as_its_snapshot_has_them() {
     let mut council = Council::with_scripts();
-    let query = council.machine().state().query("c1", key(1)).unwrap();
+    let query = council.machine().state().keep().query("c1", key(1)).unwrap().unwrap();
     let narrow = LedgerChange::RemoveGrant { role: DEFAULT.into(), grant: Grant::EVERYTHING };
     assert_eq!(council.enact(&[pause("c2"), narrow]), DONE);
     assert_eq!(query.run(b"2.", LedgerTime(0)).unwrap().execution, Execution::committed("c1"));
