@@ -51,11 +51,10 @@ impl Drop for Waiting {
 fn two_results_of_one_block_are_reported_within_five_seconds() {
     let place = Place::new();
     let net = place.testnet(&[]);
-    net.json(&["kv", "put", "flag", "up"]);
     let line = "corrupt-key = \"flag\"\n";
     restart(&net, line, true);
     // This is the last block for which all replicas compute the same result.
-    let last = net.json(&["kv", "put", "a", "1"])["height"].as_u64().unwrap();
+    let last = net.json(&["kv", "put", "flag", "up"])["height"].as_u64().unwrap();
     until("all replicas have the same blocks", || all_equal(&net));
 
     let begin = Instant::now();

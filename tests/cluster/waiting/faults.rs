@@ -209,6 +209,8 @@ fn configure(original: &Path, file: &Path, lines: &str) {
     std::fs::write(file, toml::to_string(&whole).unwrap()).unwrap();
 }
 
+/// The fault strikes after the first block that the node executes while the key exists. A restarted node may have blocks
+/// left to execute, so a test writes the key only once all members vote.
 const CORRUPT: &str = "[testnet]\nfault-injection = true\ncorrupt-key = \"flag\"";
 
 /// The faults that the second test causes. The first test must cause all others in the table. The
@@ -248,7 +250,7 @@ fn all_tools_say_the_same_about_faults_of_machines_and_links() {
     };
     let [alice, bob, carol, dave] = set_up(&network, &Blocks::all(), prepare);
     let mut operator = Operator::new(&alice, |fault| !IDENTITY_AND_QUORUM_FAULTS.contains(&fault));
-    alice.run("quorate kv put flag up; for value in 1 2 3 4 5 6 7 8; do quorate kv put a $value; done");
+    alice.run("for value in 1 2 3 4 5 6 7 8; do quorate kv put a $value; done");
     // Keep writing, so that the alert for a slow disk can fire. The alert looks only at the syncs
     // between two scrapes, and an idle replica does not sync.
     operator.expect_while(
@@ -263,7 +265,7 @@ fn all_tools_say_the_same_about_faults_of_machines_and_links() {
 
     restart(&dave, "dave", CORRUPT);
     alice.until(ALL_VOTE);
-    alice.run("for value in 1 2 3; do quorate kv put a $value; done");
+    alice.run("quorate kv put flag up; for value in 1 2; do quorate kv put a $value; done");
     operator.expect(&[("a replica has another result", "dave")]);
 
     restart(&dave, "dave", "");
@@ -318,7 +320,6 @@ fn all_tools_say_the_same_about_faults_of_identity_and_quorum() {
     let shim = compile_shim(&place);
     let [alice, bob, carol, dave] = set_up(&network, &Blocks::all(), |_, _| {});
     let mut operator = Operator::new(&alice, |fault| IDENTITY_AND_QUORUM_FAULTS.contains(&fault));
-    alice.run("quorate kv put flag up");
 
     // To get an expired certificate, issue it with the clock set back by 100 days.
     for (fault, ahead) in [("a certificate has expired", -100 * 86_400), ("a certificate expires soon", 0)] {
@@ -350,7 +351,7 @@ fn all_tools_say_the_same_about_faults_of_identity_and_quorum() {
         restart(machine, name, CORRUPT);
     }
     alice.until(ALL_VOTE);
-    alice.run("quorate kv put b 1; quorate --timeout 1s kv put b 2 || true");
+    alice.run("quorate kv put flag up; quorate --timeout 1s kv put b 2 || true");
     operator.expect(&[("no result has a quorum", "")]);
 
     carol.stop_node();
