@@ -90,9 +90,8 @@ def test_one_address_gives_whole_lists_and_true_queries_with_nothing_unproven(ca
     expected = {LONG: LARGE, ("list", "none/"): [], KEYS: [counter], QUERY: TWO}
     if call.name != "python":
         expected["first_keys", "large/", 4] = LARGE[:4]
-    if call.name == "proxy":
-        expected["entries", "large", 0] = [[value, author] for _, value in LARGE]
-    else:
+    expected["entries", "large", 0] = [[value, author] for _, value in LARGE]
+    if call.name != "proxy":
         expected["topics", "l"] = ["large", "log"]
     if call.name != "rust":
         expected |= {(*LIST, "agreed"): SHIPS, (*QUERY, "agreed"): TWO}
@@ -188,6 +187,9 @@ def test_each_kind_of_false_page_is_refused(call, ledger, signers):
         "no signer": (LIST, signed_by()),
         "one signer": (LIST, signed_by(0)),
         "one signer of a query": (QUERY, signed_by(0)),
+        "a changed entry": (ENTRIES, steal),
+        "one signer of entries": (ENTRIES, signed_by(0)),
+        "a topic that ends early": (("entries", "large", 0), end_early),
         "a double signer": (LIST, signed_by(0, 0)),
         "one signer as two members": (LIST, signed_by(0, 0, members=[0, 1])),
         "one signer as no member": (LIST, signed_by(0, 0, members=[0, 1 << 16])),
@@ -195,8 +197,6 @@ def test_each_kind_of_false_page_is_refused(call, ledger, signers):
     if call.name == "proxy":
         # It keeps nothing between two pages, and `next` has only the height.
         del cases["another header later on"]
-        cases |= {"a changed entry": (ENTRIES, steal), "one signer of entries": (ENTRIES, signed_by(0))}
-        cases["a topic that ends early"] = (("entries", "large", 0), end_early)
     answers = in_parallel(lambda case: behind(call, ledger, cases[case][1], cases[case][0]), cases)
     assert {case: f"{answer!r:.300}" for case, answer in answers.items() if answer.error != "Q0602"} == {}
 
@@ -315,10 +315,9 @@ def test_one_forging_stale_or_silent_gateway_stops_no_call(call, ledger, signers
             passing.answer.CopyFrom(old_state)
             passing.answer.asked_ms = request_of(passing).asked_ms
 
-    expected = {LIST: SHIPS, QUERY: TWO}
+    expected = {LIST: SHIPS, QUERY: TWO, ENTRIES: [["LOADED", ledger.public("client")]]}
     if call.name == "proxy":
         expected |= {
-            ENTRIES: [["LOADED", ledger.public("client")]],
             ("get", "ship/1", "current"): "LOADED",
             ("watch", "ship/", old_height + 1, 2): SHIPS,
             ("put", name, "LOADED"): "committed",

@@ -5,7 +5,7 @@ import re
 import pytest
 from quorate_client import Append
 
-from gateway import Gateways
+from gateway import Gateways, OldNodeError
 from ledger import running, until
 
 ORIGIN = {"height", "sender"}
@@ -87,16 +87,27 @@ def test_entries_after_the_pruned_ones_are_proven(call, ledger):
     assert answer.value == [["kept", ledger.public("client")]] and marks(answer) == [set()]
 
 
-@pytest.mark.parametrize(
-    ("topic", "key", "unproven"), [("log", "narrow", [ORIGIN]), ("mixed", "client", [ORIGIN, set()])]
-)
-def test_an_entry_without_a_receipt_says_so_and_its_bytes_are_proven(call, ledger, topic, key, unproven):
+def without_pages(passing):
+    if passing.method == "ReadPages":
+        raise OldNodeError
+
+
+def test_receipts_prove_the_entries_if_no_member_signs_them(call, ledger):
+    with Gateways(ledger, without_pages) as gateways:
+        answer = call(ledger, "entries", "cut", 1, via=gateways.addresses)
+        assert answer.value == [["kept", ledger.public("client")]] and marks(answer) == [set()]
+        answer = call(ledger, "entries", "log", 0, key="narrow", via=gateways.addresses)
+        assert answer.error and "upgrade the node" in answer.text, answer
+
+
+@pytest.mark.parametrize(("topic", "key", "count"), [("log", "narrow", 1), ("mixed", "client", 2)])
+def test_an_entry_without_a_receipt_has_a_proven_author(call, ledger, topic, key, count):
     answer = call(ledger, "entries", topic, 0, key=key)
-    assert answer.value[-1] == ["kept", ledger.public("client")] and marks(answer) == unproven
+    assert answer.value[-1] == ["kept", ledger.public("client")] and marks(answer) == [set()] * count
 
     def forge(passing):
-        for entry in getattr(passing.answer, "topic_entries", ()):
-            entry.entry = b"false"
+        for page in getattr(passing.answer, "pages", ()):
+            page.rows = page.rows.replace(bytes.fromhex(ledger.public("client")), bytes(32))
 
     with Gateways(ledger, forge) as gateways:
         assert call(ledger, "entries", topic, 0, key=key, via=gateways.addresses).error == "Q0602"

@@ -67,13 +67,12 @@ def test_one_gateway_cannot_move_the_end(sdk, ledger, old):
     assert (past["writes"], past["cut"], past["predecessor"][1]) == (NEW_ENTRIES, True, old.end_height)
 
 
-def test_only_the_inherited_entries_of_a_topic_lack_a_proven_author(sdk, ledger):
-    author = sorted(["height", "sender", "id" if sdk.name == "rust" else "txid"])
-    for start, unproven in ((0, [author, author]), (1, [author])):
+def test_the_inherited_entries_of_a_topic_have_proven_authors_too(sdk, ledger):
+    for start in (0, 1):
         answer = sdk(ledger, "entries", "log", start)
         assert [entry for entry, _ in answer.value] == list("01234")[start:] and not answer.warnings
         assert [int(one["place" if sdk.name == "python" else "index"]) for one in answer.whole] == list(range(start, 5))
-        assert [sorted(one["unproven"]) for one in answer.whole] == [*unproven, [], [], []]
+        assert not any(one["unproven"] for one in answer.whole)
 
 
 def test_a_watch_works_from_the_opening_on_and_older_blocks_are_refused_with_the_reason(sdk, ledger, old, new):

@@ -3,6 +3,7 @@
 mod budgets;
 mod costly;
 mod http;
+mod lists;
 mod old_image;
 mod rates;
 mod sql;

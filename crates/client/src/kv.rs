@@ -200,19 +200,17 @@ pub struct Topic<'c> {
 }
 
 impl Topic<'_> {
-    /// Lets reads leave `id`, `height` and `sender` [unproven](TopicEntry::unproven). They then need
-    /// no receipts, which is much quicker if each entry has a transaction of its own. The topic's hash
-    /// proves the entries instead, for which the client first downloads all of them. So a read that
-    /// must prove less than a quarter of the topic still uses receipts.
+    /// Lets reads leave `id`, `height` and `sender` [unproven](TopicEntry::unproven). The topic's hash then proves
+    /// the entries, so one gateway with the whole topic is enough. The client first downloads all entries for that.
+    /// So a read that must prove less than a quarter of the topic uses receipts.
     #[must_use]
     pub fn without_authors(self) -> Self {
         Self { authors: false, ..self }
     }
 
     /// Makes reads leave out the entries that the topic had at `leaf`, which is from
-    /// [`ProvenEntries::leaf`]. The topic's hash then needs only the later ones. So a key that may not read
-    /// receipts can follow a long or pruned topic. A wrong leaf makes such a read fail, and proves nothing.
-    /// A read that receipts prove uses only the leaf's length.
+    /// [`ProvenEntries::leaf`]. The topic's hash then needs only the later ones. A wrong leaf makes such a
+    /// read fail, and proves nothing. A read that proves the authors uses only the leaf's length.
     #[must_use]
     pub fn since(self, leaf: TopicLeaf) -> Self {
         Self { since: leaf, ..self }
@@ -241,7 +239,7 @@ impl Topic<'_> {
 
     /// Reads all entries of the topic, in order. Returns an empty list if the topic has no entries.
     /// The list includes every entry that was acknowledged before this call, and is proven to be
-    /// complete. Receipts prove the authors, except as [`TopicEntry::unproven`] says.
+    /// complete. So are the authors.
     ///
     /// ```no_run
     /// # async fn example(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -266,8 +264,7 @@ impl Topic<'_> {
         TopicHistory::new(self.client.clone(), self.name.clone())
     }
 
-    /// Reads the entries starting at `index`. If an author [cannot be proven](TopicEntry::unproven), the
-    /// topic's hash proves the entry, which needs the earlier entries too; [`Topic::since`] shortens that.
+    /// Reads the entries starting at `index`.
     ///
     /// # Errors
     /// Fails in the same cases as [`Topic::read`].
@@ -275,9 +272,9 @@ impl Topic<'_> {
         self.client.topic_entries(self.wanted(index)).await
     }
 
-    /// Reads the entries starting at `index`, proves them, and needs memory for only one page. If an
-    /// author [cannot be proven](TopicEntry::unproven), the client downloads the whole topic once, to prove
-    /// the entry by its hash; [`Topic::since`] shortens that. `guarantee` says how new the topic must be.
+    /// Reads the entries starting at `index`, proves them, and needs memory for only one page.
+    /// [`Guarantee::Proven`] may give an old length. If it finds no receipt for an entry, the author stays
+    /// [unproven](TopicEntry::unproven), and the client downloads the whole topic once, to prove the entry by its hash.
     ///
     /// # Errors
     /// Fails in the same cases as [`Topic::read`]. [`Guarantee::Proven`] needs no quorum.

@@ -3,10 +3,7 @@
 use super::sql::{fast, run, spread};
 use crate::ledger::contracts::counter;
 use crate::ledger::verified::{Caller, Proxy};
-use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use support::harness::Place;
 use support::process::Process;
@@ -54,41 +51,9 @@ fn writes_beside_the_rust_client() {
     println!("ratio: {}", spread(rates.map(|(rust, http)| http / rust).into()).1);
 }
 
-/// An address that reaches `to` with [`DELAY`] in each direction.
-fn far(to: String) -> String {
-    fn carry(mut from: TcpStream, mut to: TcpStream) {
-        let (sender, pieces) = mpsc::channel::<(Instant, Vec<u8>)>();
-        to.set_nodelay(true).unwrap();
-        std::thread::spawn(move || {
-            for (due, piece) in pieces {
-                std::thread::sleep(due.saturating_duration_since(Instant::now()));
-                drop(to.write_all(&piece));
-            }
-            drop(to.shutdown(Shutdown::Both));
-        });
-        std::thread::spawn(move || {
-            let mut buffer = vec![0; 1 << 16];
-            while let Ok(length @ 1..) = from.read(&mut buffer) {
-                drop(sender.send((Instant::now() + DELAY, buffer[..length].to_vec())));
-            }
-        });
-    }
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    std::thread::spawn(move || {
-        for (client, server) in
-            listener.incoming().filter_map(|client| client.ok().zip(TcpStream::connect(&to).ok()))
-        {
-            carry(client.try_clone().unwrap(), server.try_clone().unwrap());
-            carry(server, client);
-        }
-    });
-    address
-}
-
 #[test]
 #[ignore = "takes minutes: `.ci/full http` runs it"]
-fn how_often_members_agree_under_full_load_on_slow_links() {
+fn lists_and_queries_succeed_under_full_load_on_slow_links() {
     let place = Place::new();
     let net = place.new_testnet(&[]);
     run(&net, "testnet up --detach --links");
@@ -96,9 +61,8 @@ fn how_often_members_agree_under_full_load_on_slow_links() {
     for name in ["quiet", "busy"] {
         run(&net, &format!("contract deploy {name} --wasm count.wasm"));
     }
-    let gateways = [net.api(0), far(net.api(1)), far(net.api(2)), far(net.api(3))].join(",");
     let mut command = Command::new(std::env::var("QUORATE_FAST").unwrap());
-    command.args(["-o", "json", "--follow-members", "never", "--endpoint", &gateways]);
+    command.args(["-o", "json", "--follow-members", "never", "--endpoint", &net.api(0)]);
     command.current_dir(net.dir()).env("HOME", place.path("home"));
     let proxy = Proxy::of(command, "");
     (0..100).for_each(|number| put(&mut proxy.connect(), &format!("quiet/{number}"), "1"));
@@ -116,22 +80,13 @@ fn how_often_members_agree_under_full_load_on_slow_links() {
         ] {
             let mut caller = proxy.connect();
             scope.spawn(move || {
-                let (mut times, mut failed) = (Vec::new(), 0);
+                let mut ms = Vec::new();
                 while Instant::now() < end {
-                    let (begun, status) = (Instant::now(), caller.post(route, request).status);
-                    assert!([200, 503].contains(&status));
-                    if status == 200 { times.push(begun.elapsed()) } else { failed += 1 }
+                    let (begun, answer) = (Instant::now(), caller.post(route, request));
+                    assert_eq!(answer.status, 200, "{}", answer.body);
+                    ms.push(begun.elapsed().as_secs_f64() * 1e3);
                 }
-                times.sort_unstable();
-                let at = |percent: usize| times[(times.len() - 1) * percent / 100].as_millis();
-                let (agreed, all) = (times.len(), times.len() + failed);
-                println!(
-                    "{route} {request}: {agreed} of {all}; ms: {}, {}, {}, {}",
-                    at(0),
-                    at(50),
-                    at(90),
-                    at(100)
-                );
+                println!("{route} {request}: {} reads, each in {} ms", ms.len(), spread(ms).1);
             });
         }
     });

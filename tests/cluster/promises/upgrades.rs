@@ -5,6 +5,7 @@
 //! `.ci/full upgrades` builds these binaries, and runs the tests.
 
 mod directories;
+mod lists;
 mod terms;
 mod under_load;
 mod users;

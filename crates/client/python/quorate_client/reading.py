@@ -94,12 +94,11 @@ class Reading:
     def iter_entries(self, topic: str | bytes, start: int = 0, *, authors: bool = True) -> Entries:
         """Streams a topic's entries from index `start` on, in constant memory.
 
-        The stream includes every entry that was acknowledged before this call. Receipts prove all fields
+        The stream includes every entry that was acknowledged before this call, and proves all fields
         of each entry. If the gateways have pruned an entry, the stream raises `RemovedError`.
 
-        If the key may not read the receipt, or the entry is older than a reopening, its `unproven` names
-        `txid`, `height` and `sender`. The topic's hash then proves the entry, which needs the earlier entries too.
-        `authors=False` accepts that for all entries, which is much quicker if each has a transaction of its own.
+        With `authors=False`, an entry's `unproven` may name `txid`, `height` and `sender`. The topic's hash then
+        proves the entry, which needs the earlier entries too.
         """
         check_number(start, "the first index")
         return Entries(self._link, topic_bytes(topic), start, bool(authors))

@@ -4,14 +4,13 @@
 
 use super::Client;
 use crate::error::{ClientError, Error};
-use crate::read::{Authored, Freshness, Lack, Level, Pages, read_header};
+use crate::read::{Freshness, TopicEntry, read_header};
 use quorate_api::v1::read_local_request::{Query, TopicRead};
 use quorate_proof::KeyRights;
-use quorate_proof::page::{Entries, Question};
 use quorate_proof::sealed::Stored;
 use quorate_sealed::{Name, Opened, Opener, SealError};
 use quorate_types::decisions::{Subject, height_in};
-use quorate_types::{Digest, PublicKey, RegistryMode, StateKey, TopicLeaf, TransactionResult};
+use quorate_types::{PublicKey, RegistryMode, StateKey, TransactionResult};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -50,17 +49,9 @@ pub struct Authors {
     since: Option<u64>,
     known: BTreeMap<PublicKey, Arc<Author>>,
     /// A topic, and some of its proven entries.
-    page: (Vec<u8>, Vec<Entry>),
+    page: (Vec<u8>, Vec<TopicEntry>),
     /// Where the last search of a topic has ended.
     found_at: u64,
-}
-
-#[derive(Debug)]
-struct Entry {
-    index: u64,
-    stored: Vec<u8>,
-    height: u64,
-    sender: Option<PublicKey>,
 }
 
 /// What one state says about a key.
@@ -299,9 +290,9 @@ impl Authors {
         stored: &[u8],
     ) -> Result<Option<(u64, Option<PublicKey>)>, Error> {
         if self.page.0 != topic || !self.page.1.iter().any(|entry| entry.index == index) {
-            self.page = (topic.to_vec(), proven_page(&self.client, topic, index).await?);
+            self.page = (topic.to_vec(), self.client.topic(topic).limit(PAGE.into()).read_from(index).await?);
         }
-        let entry = self.page.1.iter().find(|entry| entry.index == index && entry.stored == stored);
+        let entry = self.page.1.iter().find(|entry| entry.index == index && entry.entry == stored);
         Ok(entry.map(|entry| (entry.height, entry.sender)))
     }
 
@@ -335,38 +326,6 @@ impl Authors {
         }
         Ok(None)
     }
-}
-
-/// Receipts prove the entries from `index` on. If they are out of reach, f + 1 members sign them.
-async fn proven_page(client: &Client, topic: &[u8], index: u64) -> Result<Vec<Entry>, Error> {
-    let read = client.read_current(&[StateKey::Topic(topic)]).await?;
-    let length = read.leaf(0).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).map_or(0, |leaf| leaf.length);
-    if index >= length {
-        return Ok(Vec::new());
-    }
-    let mut receipts = crate::read::Authors::new(client.pool.clone(), topic.to_vec());
-    let indexes = index..length.min(index + u64::from(PAGE));
-    let proven = |Authored { entry, .. }| Entry {
-        index: entry.index,
-        height: entry.height,
-        sender: entry.sender,
-        stored: entry.entry,
-    };
-    match client.in_time(async { Ok(receipts.step(indexes).await) }).await? {
-        Ok(found) => return Ok(found.into_iter().map(proven).collect()),
-        Err(Lack::NoProof { .. }) => {}
-        Err(lack) => return Err(lack.into_error().into()),
-    }
-    let asked = Question::Entries(Entries { topic: topic.to_vec(), from: index, limit: PAGE });
-    let mut pages = Pages::new(client.clone(), vec![asked], Level::Since(read.state.header.height.get()));
-    let page = pages.next().await?.map(|(_, page)| page).unwrap_or_default();
-    let signed = |(index, leaf): (&[u8], &[u8])| {
-        let (height, rest) = leaf.split_first_chunk()?;
-        let (sender, stored) = rest.get(Digest::LEN..)?.split_first_chunk()?;
-        let (index, height) = (u64::from_be_bytes(index.try_into().ok()?), u64::from_be_bytes(*height));
-        Some(Entry { index, height, sender: Some(PublicKey(*sender)), stored: stored.to_vec() })
-    };
-    Ok(page.leaves().map_while(|row| signed(row.ok()?)).collect())
 }
 
 /// `None` if the blocks are pruned, or the client may not read them.

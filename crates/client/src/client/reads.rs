@@ -122,7 +122,7 @@ impl Client {
         let height = self.read_index().await?;
         let read = async {
             let (mut pages, mut entries) =
-                (ProvenEntries::new(self.pool.clone(), wanted, height).await?, Vec::new());
+                (ProvenEntries::new(self, wanted, (Guarantee::Current, height)).await?, Vec::new());
             while let Some(page) = pages.next().await? {
                 entries.extend(page);
             }
@@ -138,7 +138,7 @@ impl Client {
         guarantee: Guarantee,
     ) -> Result<ProvenEntries, ClientError> {
         let height = if guarantee == Guarantee::Current { self.read_index().await? } else { 0 };
-        self.in_time(ProvenEntries::new(self.pool.clone(), wanted, height)).await
+        self.in_time(ProvenEntries::new(self, wanted, (guarantee, height))).await
     }
 
     /// Returns the read index (X1): a height whose state includes every write that was acknowledged

@@ -5,7 +5,7 @@ use super::topic::TopicEntry;
 use crate::checks::at_most;
 use crate::client::Client;
 use crate::error::ClientError;
-use quorate_proof::page::{Entries, Leaves, Question};
+use quorate_proof::page::{Leaves, Question};
 use quorate_types::operation::StoredValue;
 use quorate_types::{Lease, LedgerTime, StateKey, TopicLeaf};
 use std::time::Duration;
@@ -147,13 +147,10 @@ impl Client {
         limit: u32,
     ) -> Result<Listing<TopicEntry>, ClientError> {
         at_most("the topic", topic.len(), MAX_NAME_BYTES)?;
-        let asked = Question::Entries(Entries { topic: topic.to_vec(), from, limit });
-        let mut pages = Pages::new(self.clone(), vec![asked], Level::Current);
-        let page = pages.next().await?.map(|(_, page)| page).unwrap_or_default();
-        let (gateway, anchor) = pages.source().expect("a page must come with its block");
-        let entries: Option<_> = page.leaves().map(|row| TopicEntry::from_row(row.ok()?)).collect();
-        let entries = entries.ok_or_else(|| ClientError::bad_answer(gateway, "an entry is malformed"))?;
-        let rest = Some(page.next).filter(|next| !next.is_empty());
+        let mut pages = Pages::of_entries(self, (topic, from, limit), Level::Current);
+        let (entries, next) = pages.entries().await?;
+        let (_, anchor) = pages.source().expect("a page must come with its block");
+        let rest = Some(next).filter(|next| !next.is_empty());
         Ok(Listing { entries, height: anchor.height.get(), time: anchor.time, rest, is_local: false })
     }
 

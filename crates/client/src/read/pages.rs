@@ -1,12 +1,13 @@
 //! Reads the pages of lists and queries from the state after one block, and checks the members' signatures (X8).
 
+use super::topic::TopicEntry;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::failures::Failures;
 use crate::gateways::{Api, Header, Pool};
 use futures_util::future::BoxFuture;
 use quorate_api::{Reason, v1};
-use quorate_proof::page::{Anchor, Page, Question};
+use quorate_proof::page::{Anchor, Entries, Page, Question};
 use quorate_types::{Digest, LedgerTime, ReplicaId, Seq, Signature};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -85,6 +86,23 @@ impl Pages {
             progress,
             has_delivered: false,
         }
+    }
+
+    /// Asks for up to `limit` entries of `topic`, from the index `from` on.
+    pub(super) fn of_entries(client: &Client, (topic, from, limit): (&[u8], u64, u32), level: Level) -> Self {
+        Self::new(
+            client.clone(),
+            vec![Question::Entries(Entries { topic: topic.to_vec(), from, limit })],
+            level,
+        )
+    }
+
+    /// The answer to [`Pages::of_entries`], and its [`Page::next`].
+    pub(super) async fn entries(&mut self) -> Result<(Vec<TopicEntry>, Vec<u8>), ClientError> {
+        let page = self.next().await?.map(|(_, page)| page).unwrap_or_default();
+        let entries: Option<_> = page.leaves().map(|row| TopicEntry::from_row(row.ok()?)).collect();
+        let gateway = self.source().map_or("", |(gateway, _)| gateway);
+        Ok((entries.ok_or_else(|| ClientError::bad_answer(gateway, "an entry is malformed"))?, page.next))
     }
 
     /// The gateway of the latest answer, and the block of all pages. `None` before the first answer.

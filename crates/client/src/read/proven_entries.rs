@@ -1,15 +1,19 @@
-//! Reads a topic of any size, and proves as much of each entry as can be proven.
+//! Reads a topic of any size, and proves each entry.
+//!
+//! By default, f + 1 members sign the entries with their authors. Receipts prove them if too few members can, as
+//! when only one keeps the old blocks. The topic's hash serves a caller that accepts unproven authors.
 
 use super::authors::Authors;
 use super::outline::Outline;
-use super::proven::{Freshness, read_keys};
+use super::pages::{Level, Pages};
+use super::proven::{Freshness, Guarantee, read_keys};
+use super::scan::LIMIT;
 use super::sources::Lack;
 use super::topic::TopicEntry;
+use crate::client::Client;
 use crate::error::ClientError;
-use crate::gateways::Pool;
 use futures_util::future::BoxFuture;
 use quorate_types::{StateKey, TopicLeaf};
-use std::sync::Arc;
 
 /// The running hash is cheaper for each entry than a receipt, but it needs unwanted entries too. A read
 /// prefers it only if it needs at most this many times the wanted ones.
@@ -33,8 +37,12 @@ pub(crate) struct Wanted {
 /// returns them. See [`TopicEntry::unproven`] for authors that cannot be proven.
 #[derive(Debug)]
 pub struct ProvenEntries {
-    pool: Arc<Pool>,
+    client: Client,
     wanted: Wanted,
+    /// Whether each entry must have a proven author.
+    needs_authors: bool,
+    /// Whether to ask the members first. This ends once they have failed, since each failure takes time.
+    asks_members: bool,
     height: u64,
     leaf: TopicLeaf,
     authors: Authors,
@@ -47,9 +55,13 @@ pub struct ProvenEntries {
 
 impl ProvenEntries {
     /// Reads the topic's length in a state at `height` or later, and the first page.
-    pub(crate) async fn new(pool: Arc<Pool>, mut wanted: Wanted, height: u64) -> Result<Self, ClientError> {
+    pub(crate) async fn new(
+        client: &Client,
+        mut wanted: Wanted,
+        (guarantee, height): (Guarantee, u64),
+    ) -> Result<Self, ClientError> {
         let key = StateKey::Topic(&wanted.topic).to_bytes();
-        let read = read_keys(&pool, vec![key], Freshness { height, max_age: None }).await?;
+        let read = read_keys(&client.pool, vec![key], Freshness { height, max_age: None }).await?;
         let height = read.state.header.height.get();
         let leaf = read.leaf(0).and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).unwrap_or(TopicLeaf::EMPTY);
         let Some(hashed) = leaf.length.checked_sub(wanted.since.length) else {
@@ -70,14 +82,17 @@ impl ProvenEntries {
         let are_few = wanted.end.saturating_sub(wanted.from).saturating_mul(HASHED_PER_WANTED) < hashed;
         let by_receipts = wanted.authors || are_few;
         let has_skipped = wanted.from > wanted.since.length;
+        let needs_authors = wanted.authors && guarantee == Guarantee::Current;
         let mut entries = Self {
+            client: client.clone(),
+            needs_authors,
+            asks_members: needs_authors,
             height,
             leaf,
-            authors: Authors::new(pool.clone(), wanted.topic.clone()),
+            authors: Authors::new(client.pool.clone(), wanted.topic.clone()),
             authors_from: if by_receipts { 0 } else { u64::MAX },
             outline: None,
             first: None,
-            pool,
             wanted,
         };
         entries.first = match entries.next().await {
@@ -122,10 +137,22 @@ impl ProvenEntries {
 
     fn page(&mut self) -> BoxFuture<'_, Result<Vec<TopicEntry>, ClientError>> {
         Box::pin(async move {
-            let (pool, topic, from) = (&*self.pool, &self.wanted.topic[..], self.wanted.from);
+            if self.asks_members {
+                match self.signed_page(false).await {
+                    Err(error) if !matches!(error, ClientError::BadAnswer { .. }) => {
+                        self.asks_members = false
+                    }
+                    page => return page,
+                }
+            }
+            let (pool, topic, from) = (&*self.client.pool, &self.wanted.topic[..], self.wanted.from);
             if from >= self.authors_from {
                 match self.authors.step(from..self.wanted.end).await {
                     Ok(found) => return Ok(found.into_iter().map(|one| one.entry).collect()),
+                    Err(Lack::NoProof { .. }) if self.needs_authors => {
+                        self.asks_members = true;
+                        return self.signed_page(true).await;
+                    }
                     Err(Lack::NoProof { until, .. }) => self.authors_from = until,
                     Err(lack) => return Err(lack.into_error()),
                 }
@@ -139,5 +166,20 @@ impl ProvenEntries {
             entries.retain(|entry| (from..end).contains(&entry.index));
             Ok(entries)
         })
+    }
+
+    async fn signed_page(&self, retries: bool) -> Result<Vec<TopicEntry>, ClientError> {
+        let Wanted { topic, from, end, .. } = &self.wanted;
+        let limit = u32::try_from(end - from).map_or(LIMIT, |left| left.min(LIMIT));
+        let mut pages = Pages::of_entries(&self.client, (topic, *from, limit), Level::Since(self.height));
+        pages.retries = retries;
+        let (entries, _) = pages.entries().await?;
+        let gateway = pages.source().map_or("", |(gateway, _)| gateway);
+        // Otherwise a faulty primary of a pair could keep the caller's loop going.
+        if entries.is_empty() {
+            Err(ClientError::bad_answer(gateway, "it sends no entry"))
+        } else {
+            Ok(entries)
+        }
     }
 }

@@ -31,9 +31,8 @@ pub struct TopicEntry {
 }
 
 impl TopicEntry {
-    /// The fields that are only a gateway's word. These are `id`, `height` and `sender` if the key
-    /// may not read the entry's receipt, if the entry is older than a reopening, or after
-    /// [`crate::Topic::without_authors`].
+    /// The fields that are only a gateway's word. By default there are none. They are `id`, `height` and
+    /// `sender` after [`crate::Topic::without_authors`], or if a [`crate::Guarantee::Proven`] read finds no receipt.
     pub fn unproven(&self) -> &'static [&'static str] {
         self.unproven
     }

@@ -50,8 +50,7 @@ pub(crate) enum Topic {
     /// List entries in order
     ///
     /// The list is the topic as of one block. By default, it is proven, and includes everything that was
-    /// committed before. The entries' blocks and authors are proven where the output names authors: on a
-    /// terminal, in JSON and CSV, and with --open.
+    /// committed before.
     Read {
         /// Name of the topic
         topic: OsString,
@@ -60,11 +59,11 @@ pub(crate) enum Topic {
         from: u64,
         /// What the answer guarantees
         ///
-        /// `current`: a quorum's signatures prove the entries, and that none is missing. The list includes
-        /// everything that was committed before the read began. A quorum of replicas must answer. If an
-        /// author cannot be proven, the entry says so.
+        /// `current`: members' signatures prove the entries with their authors, and that none is missing. The list
+        /// includes everything that was committed before the read began. A quorum of replicas must answer.
         ///
-        /// `proven`: like `current`, but there may be newer blocks. One replica is enough.
+        /// `proven`: one replica is enough, but there may be newer blocks. If no receipt proves an author, the
+        /// entry says so.
         ///
         /// `local`: the entries are one replica's word, and may be old or false.
         #[arg(long, default_value = "current", value_parser = [
@@ -74,8 +73,8 @@ pub(crate) enum Topic {
         /// without receipts then needs no older entries
         #[arg(long, value_name = "LEAF", value_parser = read::leaf_from_text)]
         since: Option<TopicLeaf>,
-        /// Do not insist on proofs of the entries' authors, blocks and transactions. This is much
-        /// quicker for a whole topic in which each entry has a transaction of its own
+        /// Do not insist on proofs of the entries' authors, blocks and transactions. That makes a `proven`
+        /// read much quicker if each entry has a transaction of its own
         #[arg(long)]
         no_authors: bool,
         /// List at most this many entries; without this option, all are listed
@@ -150,7 +149,6 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             let since = since.unwrap_or(TopicLeaf::EMPTY);
             let client = context.client(None).await?;
             has_keys(&client).await?;
-            let prints_authors = !raw && (context.output.shows_names() || !open.open.is_empty());
             let read = Read {
                 context,
                 opening: open.read(context, client.trust().ledger())?,
@@ -160,7 +158,7 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
                 from: from.max(since.length),
                 limit,
                 raw,
-                authors: prints_authors && !no_authors,
+                authors: !(no_authors || raw && consistency == "proven"),
             };
             let done = match consistency.as_str() {
                 "proven" => read.proven(Guarantee::Proven).await,

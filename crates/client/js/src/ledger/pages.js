@@ -73,17 +73,20 @@ export class Pages {
   #level;
   #at;
   #access;
+  #retries;
 
   /**
    * @param {Core} core @param {Question[]} questions @param {Level} level
-   * @param {{ at?: bigint | null, access?: Access }} [own] The block of an earlier list, and the access of a call's sender.
+   * @param {{ at?: bigint | null, access?: Access, retries?: boolean }} [own] The block of an earlier list, the access
+   *   of a call's sender, and whether to ask again if no gateway has enough signatures.
    */
-  constructor(core, questions, level, { at = null, access } = {}) {
+  constructor(core, questions, level, { at = null, access, retries = true } = {}) {
     this.#core = core;
     this.#questions = questions;
     this.#level = level;
     this.#at = at;
     this.#access = access;
+    this.#retries = retries;
     this.#begin();
   }
 
@@ -144,7 +147,7 @@ export class Pages {
     let result = await ask();
     for (let pauseMs = MIN_PAUSE_MS; "failures" in result; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
       const { failures } = result;
-      if (local || isLasting(core, failures)) throw noPages(core, failures, local);
+      if (local || !this.#retries || isLasting(core, failures)) throw noPages(core, failures, local);
       await sleep(pauseMs, signal).catch((error) => {
         throw error instanceof TimeUp ? noPages(core, failures, local) : error;
       });

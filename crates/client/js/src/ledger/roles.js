@@ -7,7 +7,7 @@ import { leavesUnder } from "../format/page.js";
 import { permissionsOf } from "../format/permissions.js";
 import * as roles from "../format/roles.js";
 import { asLevel, readLists } from "./pages.js";
-import { proveState, readState } from "./state.js";
+import { readState } from "./state.js";
 import { provenRights } from "./values.js";
 
 /** @import { Row } from "../format/page.js" */
@@ -25,8 +25,6 @@ import { provenRights } from "./values.js";
  * @property {Grant[]} otherGrants Those that are part of no permission.
  */
 
-/** A role takes two questions, and a request has at most eight. */
-const MAX_NAMED = 4;
 export const APPLICATIONS = roles.applicationKey("");
 
 /** @param {unknown} name */
@@ -51,61 +49,54 @@ const roleOf = (name, leaf, grants) =>
 
 const order = (/** @type {string} */ name, /** @type {string} */ other) => compare(utf8(name), utf8(other));
 
+/** Grants are in the order of their roles' lengths, so no smaller range has those of several roles. */
+const ALL_ROLES = [leavesUnder(roles.roleKey("")), leavesUnder(roles.GRANTS)];
+
+/**
+ * Finds roles in the answers to `ALL_ROLES`.
+ * @param {Row[][]} rows @param {(named: string[]) => string[]} choose Gives the names of the wanted roles.
+ */
+function rolesIn([records, grantRows], choose) {
+  const leaves = new Map(records.map(({ key, leaf }) => [decodeName(key), leaf]));
+  const grants = new Map(choose([...leaves.keys()]).map((name) => [name, /** @type {Grant[]} */ ([])]));
+  for (const { key } of grantRows) {
+    const [name, grant] = Reader.whole(key, (one) => /** @type {const} */ ([one.text(), roles.readGrant(one)]));
+    grants.get(name)?.push(grant);
+  }
+  return [...grants].map(([name, own]) => roleOf(name, leaves.get(name) ?? null, own));
+}
+
 /**
  * Up to `limit` roles whose names are greater than `after`.
  * @param {Core} core @param {{ after: string, limit: number }} range @param {Level} level @param {AbortSignal} signal
  */
 export function readRoles(core, { after, limit }, level, signal) {
-  // Grants are in the order of their roles' lengths, so no smaller range has those of these roles.
-  const lists = [leavesUnder(roles.roleKey("")), leavesUnder(roles.GRANTS)];
-  return readLists(core, lists, level, signal, ([records, grantRows]) => {
-    const leaves = new Map(records.map(({ key, leaf }) => [decodeName(key), leaf]));
-    const names = [...new Set([roles.DEFAULT_ROLE, ...leaves.keys()])].filter((name) => order(name, after) > 0);
-    const grants = new Map(
-      names
-        .sort(order)
-        .slice(0, limit)
-        .map((name) => [name, /** @type {Grant[]} */ ([])]),
-    );
-    for (const { key } of grantRows) {
-      const [name, grant] = Reader.whole(key, (one) => /** @type {const} */ ([one.text(), roles.readGrant(one)]));
-      grants.get(name)?.push(grant);
-    }
-    return { roles: [...grants].map(([name, own]) => roleOf(name, leaves.get(name) ?? null, own)) };
-  });
-}
-
-/** @param {Core} core @param {string[]} names @param {Level} level @param {AbortSignal} signal */
-async function namedRoles(core, names, level, signal) {
-  if (names.length > MAX_NAMED) {
-    const all = await readRoles(core, { after: "", limit: Infinity }, level, signal);
-    const named = new Map(all.roles.map((role) => [role.name, role]));
-    return { ...all, roles: names.map((name) => named.get(name) ?? roleOf(name, null, [])) };
-  }
-  const lists = names.flatMap((name) => [roleQuestion(name), leavesUnder(roles.grantsKey(name))]);
-  return readLists(core, lists, level, signal, (rows) => ({
-    roles: names.map((name, at) => {
-      const grants = rows[2 * at + 1].map(({ key }) => Reader.whole(key, roles.readGrant));
-      return roleOf(name, exactLeaf(rows[2 * at]), grants);
-    }),
-  }));
+  /** @param {string[]} named */
+  const choose = (named) =>
+    [...new Set([roles.DEFAULT_ROLE, ...named])]
+      .filter((name) => order(name, after) > 0)
+      .sort(order)
+      .slice(0, limit);
+  return readLists(core, ALL_ROLES, level, signal, (rows) => ({ roles: rolesIn(rows, choose) }));
 }
 
 /** @param {Core} core @param {string} name @param {Level} level @param {AbortSignal} signal */
-export async function readRole(core, name, level, signal) {
-  const { roles: found, ...place } = await namedRoles(core, [name], level, signal);
-  return { ...found[0], ...place };
+export function readRole(core, name, level, signal) {
+  const lists = [roleQuestion(name), leavesUnder(roles.grantsKey(name))];
+  const grant = (/** @type {Row} */ { key }) => Reader.whole(key, roles.readGrant);
+  return readLists(core, lists, level, signal, ([own, grants]) => roleOf(name, exactLeaf(own), grants.map(grant)));
 }
 
 /** @param {Core} core @param {Uint8Array} key @param {Freshness} freshness @param {AbortSignal} signal */
 export async function provenRightsOf(core, key, freshness, signal) {
   const rights = await provenRights(core, key, freshness, signal);
-  const [firstKey, atLeast] = [rights.record?.first ?? key, rights.height];
-  const keys = [roles.clientRolesKey(firstKey), roles.usageKey(firstKey)];
-  const own = atLeast > 0n ? (await proveState(core, keys, { atLeast }, signal)).state : null;
-  const [names, usage] = keys.map((_, at) => own?.leaves[at].value ?? null);
-  const all = [roles.DEFAULT_ROLE, ...roles.decodeRoleNames(names)];
-  const { roles: held } = await namedRoles(core, all, asLevel({ since: atLeast }), signal);
+  const firstKey = rights.record?.first ?? key;
+  const lists = [leavesUnder(roles.clientRolesKey(firstKey)), leavesUnder(roles.usageKey(firstKey)), ...ALL_ROLES];
+  const level = asLevel({ since: rights.height });
+  const { held, usage } = await readLists(core, lists, level, signal, ([names, usage, ...all]) => ({
+    held: rolesIn(all, () => [roles.DEFAULT_ROLE, ...roles.decodeRoleNames(exactLeaf(names))]),
+    usage: exactLeaf(usage),
+  }));
   const budgets = [...held.map((role) => role.budget), rights.operator === null ? 0n : roles.OPERATOR_BUDGET];
   const largest = budgets.reduce((a, b) => (a === null || b === null ? null : a > b ? a : b));
   const budget = rights.registry === "open" ? null : largest;

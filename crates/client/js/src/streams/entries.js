@@ -1,10 +1,13 @@
 // Reads a topic of any length in order, with level memory and a timeout for each step.
 //
-// Receipts and blocks prove entries with their authors. Without them there is only the topic's running hash, which
-// proves no entry before the last has been read. The client then reads the topic twice. The first time it keeps only
-// the hash after each run of entries, and the second time these hashes prove the runs one by one.
+// f + 1 members sign the entries with their authors. Receipts and blocks prove them if too few members can, as when
+// only one keeps the old blocks.
+//
+// A read without authors uses the topic's running hash, which proves no entry before the last has been read. The client
+// then reads the topic twice. The first time it keeps only the hash after each run of entries, and the second time these
+// hashes prove the runs one by one.
 
-import { InputError, ProofError } from "../errors.js";
+import { InputError, ProofError, QuorateError } from "../errors.js";
 import { asU64, equal } from "../format/bytes.js";
 import { decodeTopic, topicAfter } from "../format/leaves.js";
 import { topicBytes } from "../format/operations.js";
@@ -60,16 +63,12 @@ export function entries(core, name, options) {
 }
 
 /**
- * One entry with its proven author, or null if the topic is shorter. If no receipt is in reach, f + 1 members sign it.
+ * One entry with its proven author, or null if the topic is shorter.
  * @param {Core} core @param {Uint8Array} topic @param {bigint} index @param {AbortSignal} signal
  */
 export async function authoredEntry(core, topic, index, signal) {
   const leaf = await provenTopic(core, topic, {}, signal);
-  if (index >= leaf.length) return null;
-  const proven = await new Reading(core, topic, leaf, { signal }).byReceipt(index);
-  if (proven) return proven;
-  const page = await new Pages(core, [{ topic, from: index, limit: 1 }], asLevel({ since: leaf.height })).next(signal);
-  return (page && rowsOf(page).map(decodeEntry).at(0)) ?? null;
+  return index < leaf.length ? (await new Reading(core, topic, leaf, { signal }).authored(index, index + 1n))[0] : null;
 }
 
 /** One pass over a topic, as it was after one block. */
@@ -80,6 +79,8 @@ class Reading {
   #options;
   #appends;
   #pace;
+  /** This ends once the members have failed, since each failure takes time. */
+  #asksMembers = true;
 
   /** @param {Core} core @param {Uint8Array} topic @param {Topic & { height: bigint }} leaf @param {CallOptions} options */
   constructor(core, topic, leaf, options) {
@@ -94,25 +95,45 @@ class Reading {
   /** @param {bigint} from @param {boolean} authors */
   async *runs(from, authors) {
     const { length } = this.#leaf;
+    if (!authors && from < length) return yield* this.#hashed(from, length);
     for (let next = from; next < length;) {
-      const result = authors ? await this.#prove(next, length) : null;
-      if (result && "found" in result) {
-        yield result.found.map(({ place, value, by }) => entryOf(place, value, by, NOTHING));
-        next += BigInt(result.found.length);
-      } else {
-        const end = result ? await this.#endOfUnprovable(next, result.failures) : length;
-        yield* this.#hashed(next, end);
-        next = end;
-      }
+      const run = await this.authored(next, length);
+      yield run;
+      next += BigInt(run.length);
     }
   }
 
-  /** Null if the entry has no receipt that the client may read. @param {bigint} index */
-  async byReceipt(index) {
-    const result = await this.#prove(index, index + 1n);
-    if ("found" in result) return entryOf(index, result.found[0].value, result.found[0].by, NOTHING);
-    if ([saysReadDenied, saysRemoved].some((says) => this.#isUnprovable(result.failures, says))) return null;
+  /**
+   * The first of the entries from `from` to before `end`, at least one.
+   * @param {bigint} from @param {bigint} end
+   */
+  async authored(from, end) {
+    if (this.#asksMembers) {
+      try {
+        return await this.#signed(from, end, false);
+      } catch (error) {
+        if (error instanceof ProofError || !(error instanceof QuorateError)) throw error;
+        this.#asksMembers = false;
+      }
+    }
+    const result = await this.#race((gateway, signal) => this.#appends.read(gateway, this.#span(from, end), signal));
+    if ("found" in result) return result.found.map(({ place, value, by }) => entryOf(place, value, by, NOTHING));
+    this.#asksMembers = [saysReadDenied, saysRemoved].some((says) => this.#isUnprovable(result.failures, says));
+    if (this.#asksMembers) return this.#signed(from, end, true);
     throw conclusion(result.failures, this.#core.gateways.length, this.#core.faults);
+  }
+
+  /** @param {bigint} from @param {bigint} end @param {boolean} retries */
+  async #signed(from, end, retries) {
+    const question = { topic: this.#topic, from, limit: Math.min(Number(end - from), MAX_ITEMS) };
+    const pages = new Pages(this.#core, [question], asLevel({ since: this.#leaf.height }), { retries });
+    const page = await this.#core.within(this.#options, (signal) => pages.next(signal));
+    return pages.decode(page, () => {
+      const found = page ? rowsOf(page).map(decodeEntry) : [];
+      // Otherwise a faulty primary of a pair could keep the caller's loop going.
+      if (found.length === 0) throw new ProofError("it sends no entry");
+      return found.map((one) => entryOf(one.index, one.entry, one, NOTHING));
+    });
   }
 
   /** @param {bigint} from @param {bigint} end */
@@ -140,11 +161,6 @@ class Reading {
     throw conclusion(result.failures, this.#core.gateways.length, this.#core.faults);
   }
 
-  /** @param {bigint} from @param {bigint} end */
-  #prove(from, end) {
-    return this.#race((gateway, signal) => this.#appends.read(gateway, this.#span(from, end), signal));
-  }
-
   /**
    * Whether f + 1 gateways, or all that have the entry, can give no proof for the reason that `says` looks for.
    * @param {Failure[]} failures @param {(failure: Failure) => boolean} says
@@ -153,25 +169,6 @@ class Reading {
     const having = failures.filter((one) => this.#appends.saysUnprovable(one));
     const lacking = failures.filter((one) => (saysRemoved(one) || saysOnItsWay(one)) && !having.includes(one));
     return isAgreed(having.filter(says).length, this.#core.gateways.length - lacking.length, this.#core.faults);
-  }
-
-  /**
-   * Where proofs may begin again. Throws unless the failures show that the entry `from` has none.
-   * @param {bigint} from @param {Failure[]} failures
-   */
-  async #endOfUnprovable(from, failures) {
-    let [low, high] = [from + 1n, this.#leaf.length];
-    if (this.#isUnprovable(failures, saysReadDenied)) return high;
-    if (!this.#isUnprovable(failures, saysRemoved))
-      throw conclusion(failures, this.#core.gateways.length, this.#core.faults);
-    // Inherited entries come first. The heights in a page would let one gateway choose where they end.
-    while (low < high) {
-      const middle = (low + high) / 2n;
-      const result = await this.#prove(middle, middle + 1n);
-      if ("failures" in result && this.#isUnprovable(result.failures, saysRemoved)) low = middle + 1n;
-      else high = middle;
-    }
-    return low;
   }
 
   /** @param {bigint} from @param {bigint} end */

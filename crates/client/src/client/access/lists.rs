@@ -1,15 +1,15 @@
-//! The settings, and the lists of clients, operators, proposals, applications and holders of roles.
+//! The settings, and the lists of clients, operators, proposals and applications.
 
 use super::Access;
 use super::proven::own_key;
 use super::rows::Rows;
 use super::survey::{agreed, ask_one, caught_up, faults, is_lie, survey, unreadable};
-use crate::checks::{MAX_KEYS, check_role_name};
+use crate::checks::MAX_KEYS;
 use crate::error::ClientError;
 use crate::gateways::Api;
 use quorate_api::v1;
 use quorate_types::contracts::ContractRecord;
-use quorate_types::roles::{Budget, DEFAULT, PendingChanges, RoleKey, RoleNames, RoleRecord};
+use quorate_types::roles::{Budget, DEFAULT, PendingChanges, RoleKey, RoleRecord};
 use quorate_types::{
     KeyRecord, OperatorRecord, PublicKey, RegistryMode, StateKey, TransactionId, ViewTimeouts, raise, rules,
 };
@@ -285,20 +285,6 @@ impl Access<'_> {
         let added = added.map(|(name, leaf)| (text(name), ContractRecord::from_bytes(leaf).ok()));
         Ok((std::iter::once((first.clone(), None)).chain(added).collect(), rows.height))
     }
-
-    /// Returns the first keys of the clients and operators that have `role`, sorted. The list of `default` is empty,
-    /// because every key has that role without being given it.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`Access::clients`], and if no role can have this name.
-    pub async fn holders(&self, role: &str) -> Result<Vec<ClientKey>, ClientError> {
-        check_role_name(role)?;
-        let rows = self
-            .rows(&[&RoleKey::CLIENT_ROLES, &StateKey::CLIENTS, &StateKey::OPERATORS, &StateKey::KEY_RECORDS])
-            .await?;
-        let holds = |(_, roles): &(PublicKey, &[u8])| RoleNames::in_leaf(roles).any(|held| held == role);
-        rows.by_key(&RoleKey::CLIENT_ROLES).filter(holds).map(|(key, _)| client_key(&rows, key)).collect()
-    }
 }
 
 /// The name of an application, with its record if it is a contract.
@@ -318,7 +304,7 @@ fn read_settings(found: &v1::Access) -> Result<AccessSettings, ClientError> {
     })
 }
 
-fn client_key(rows: &Rows, key: PublicKey) -> Result<ClientKey, ClientError> {
+pub(super) fn client_key(rows: &Rows, key: PublicKey) -> Result<ClientKey, ClientError> {
     let record = rows.get(StateKey::KeyRecord(key)).map(KeyRecord::from_bytes).transpose();
     let record = record.map_err(|_| unreadable())?;
     let name = rows.get(StateKey::Client(key)).or_else(|| rows.get(StateKey::Operator(key))).map(text);

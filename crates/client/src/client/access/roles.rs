@@ -1,12 +1,12 @@
 //! Roles, and what they allow one client.
 
 use super::Access;
+use super::lists::{ClientKey, client_key};
 use super::proven::own_key;
 use super::rows::Rows;
 use super::survey::unreadable;
 use crate::checks::check_role_name;
 use crate::error::ClientError;
-use futures_util::{StreamExt, TryStreamExt, stream};
 use quorate_types::roles::{
     Allowance, Budget, DEFAULT, Grant, KeyRange, Rights, Role, RoleKey, RoleNames, RoleRecord, Usage,
 };
@@ -14,9 +14,6 @@ use quorate_types::{
     KeyRecord, LedgerTime, Operation, PublicKey, RegistryMode, StateKey, operation, raise, rules,
 };
 use std::collections::BTreeSet;
-
-/// How many of one client's roles are read at the same time.
-const ROLES_AT_ONCE: usize = 8;
 
 /// The roles and the budget of one client or operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +94,37 @@ impl Access<'_> {
         role_in(&self.rows(&[&RoleKey::Role(name).to_bytes(), &RoleKey::grants_of(name)]).await?, name)
     }
 
+    /// Returns the first keys of the clients and operators that have `role`, sorted. The list of `default` is empty,
+    /// because every key has that role without being given it.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::role`].
+    pub async fn holders(&self, role: &str) -> Result<Vec<ClientKey>, ClientError> {
+        Ok(self.role_with_holders(role).await?.1)
+    }
+
+    /// [`Access::role`] and [`Access::holders`] from the state after one block, and the height of that block.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`Access::role`].
+    pub async fn role_with_holders(&self, name: &str) -> Result<(Role, Vec<ClientKey>, u64), ClientError> {
+        check_role_name(name)?;
+        let (record, grants) = (RoleKey::Role(name).to_bytes(), RoleKey::grants_of(name));
+        let prefixes = [
+            &record[..],
+            &grants,
+            &RoleKey::CLIENT_ROLES,
+            &StateKey::CLIENTS,
+            &StateKey::OPERATORS,
+            &StateKey::KEY_RECORDS,
+        ];
+        let rows = self.rows(&prefixes).await?;
+        let holds = |(_, roles): &(PublicKey, &[u8])| RoleNames::in_leaf(roles).any(|held| held == name);
+        let holders =
+            rows.by_key(&RoleKey::CLIENT_ROLES).filter(holds).map(|(key, _)| client_key(&rows, key));
+        Ok((role_in(&rows, name)?, holders.collect::<Result<_, _>>()?, rows.height))
+    }
+
     /// Returns the roles and the budget of the client or operator that has `key`. An unknown key has only the role
     /// `default`.
     ///
@@ -113,12 +141,11 @@ impl Access<'_> {
             StateKey::Registry,
             StateKey::RulesVersion(raise::LEDGER),
         ];
-        let read = self.since(read.height).listed_leaves(&keys).await?;
+        let (read, rows) =
+            self.since(read.height).leaves_and_rows(&keys, &[&RoleKey::ROLES, &RoleKey::GRANTS]).await?;
         let names = read.decoded(0, |leaf| RoleNames::from_bytes(leaf).ok())?.unwrap_or_default().0;
-        let later = self.since(read.height);
-        let roles = stream::iter([DEFAULT.to_owned()].into_iter().chain(names))
-            .map(|name| async move { later.role(&name).await });
-        let roles: Vec<Role> = roles.buffered(ROLES_AT_ONCE).try_collect().await?;
+        let names = [DEFAULT].into_iter().chain(names.iter().map(String::as_str));
+        let roles = names.map(|name| role_in(&rows, name)).collect::<Result<Vec<_>, _>>()?;
 
         // A15: an open ledger has no budgets, and an operator has a least one.
         let is_open = read.registry(3, self.client.trust().genesis())? == RegistryMode::Open;

@@ -78,10 +78,19 @@ impl Access<'_> {
 
     /// Like [`Access::leaves`], but as new and as trustworthy as this handle's lists. Takes up to eight keys.
     pub(super) async fn listed_leaves(&self, keys: &[StateKey<'_>]) -> Result<Leaves, ClientError> {
+        Ok(self.leaves_and_rows(keys, &[]).await?.0)
+    }
+
+    /// Like [`Access::listed_leaves`], with the leaves under `prefixes` in the same state.
+    pub(super) async fn leaves_and_rows(
+        &self,
+        keys: &[StateKey<'_>],
+        prefixes: &[&[u8]],
+    ) -> Result<(Leaves, Rows), ClientError> {
         let keys = Vec::from_iter(keys.iter().map(StateKey::to_bytes));
-        let prefixes = Vec::from_iter(keys.iter().map(Vec::as_slice));
-        let Rows { height, time, mut leaves } = self.rows(&prefixes).await?;
-        let values = keys.iter().map(|key| leaves.remove(key)).collect();
-        Ok(Leaves { height, time, epoch: self.client.trust().members().epoch(), values })
+        let all = Vec::from_iter(keys.iter().map(Vec::as_slice).chain(prefixes.iter().copied()));
+        let (rows, epoch) = (self.rows(&all).await?, self.client.trust().members().epoch());
+        let values = keys.iter().map(|key| rows.leaves.get(key).cloned()).collect();
+        Ok((Leaves { height: rows.height, time: rows.time, epoch, values }, rows))
     }
 }

@@ -144,10 +144,10 @@ fn warn(context: &Context, settings: &AccessSettings, default: &Role, has_others
 pub(super) async fn one(context: &Context, name: &str, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
     let access = consistency.access(&client);
-    let (role, default, mut holders) =
-        tokio::try_join!(access.role(name), access.role(DEFAULT), access.holders(name))
-            .map_err(|error| consistency.failure(error))?;
-    let settings = access.settings().await?;
+    let (role, mut holders, height) =
+        access.role_with_holders(name).await.map_err(|error| consistency.failure(error))?;
+    let access = access.since(height);
+    let (settings, default) = tokio::try_join!(access.settings(), access.role(DEFAULT))?;
     let is_default = name == DEFAULT;
     if !is_default && holders.is_empty() && role == Role::unchanged(name) {
         return Err(Failure::new(ErrorCode::NotFound)
@@ -167,10 +167,10 @@ pub(super) async fn one(context: &Context, name: &str, consistency: &Consistency
     };
     let document = ROLE_SHOW.of(&RoleShown {
         role: document(&role),
-        height: settings.height,
+        height,
         registry: settings.registry.name(),
         holders: (!is_default).then(|| holders.iter().map(entry).collect()),
-        unproven: note_source(context, consistency, settings.height),
+        unproven: note_source(context, consistency, height),
     });
     context.output.data(&document, || {
         let named = |holder: &ClientKey| format!("{}  {}", word(&holder.name), key(holder)).trim().to_owned();
