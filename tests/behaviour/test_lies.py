@@ -275,7 +275,7 @@ def forgeries(field, cover):
 FORGED = {
     "Transaction.sender": ["block", "newest", "blocks", "watch", "history", "topic_history"],
     "ProvenLeaf.value": ["current", "proven", "entries", "topic_history", "history", "rights"],
-    "Page.rows": ["list", "contract_keys", "topics", "leases", "query", "entries", "signed_entries", *OWN_LISTS],
+    "Page.rows": ["list", "contract_keys", "topics", "leases", "query", "signed_entries", *OWN_LISTS],
     "Genesis.text": ["by id"],
     "Handover.next_members": ["proven"],
 }

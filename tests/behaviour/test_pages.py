@@ -54,7 +54,14 @@ def signers(ledger):
 
 def behind(call, ledger, lie, words, **options):
     """The answer if `lie` changes the pages at all four gateways, so that no true page can hide a missing check."""
-    with Gateways(ledger, of_pages(lie)) as gateways:
+
+    def alter(passing):
+        # Receipts would prove a topic's entries.
+        if words[0] == "entries" and passing.method == "ReadLocal":
+            refuse("BUSY")(passing)
+        of_pages(lie)(passing)
+
+    with Gateways(ledger, alter) as gateways:
         return call(ledger, *words, via=gateways.addresses, **options)
 
 
@@ -232,6 +239,32 @@ def test_a_list_begins_again_if_its_state_is_gone(call, ledger):
     if call.name != "proxy":
         assert behind(call, ledger, lose, LONG).value == LARGE and losses
     assert behind(call, ledger, partial(lose, is_lasting=True), LONG).error == "Q0511"
+
+
+def test_no_refusal_of_one_gateway_ends_a_read_that_the_others_will_answer(call, ledger):
+    def attempt(refusal):
+        asked = set()
+
+        def alter(passing):
+            if passing.gateway == 0:
+                refusal(passing)
+            if passing.gateway not in asked:
+                asked.add(passing.gateway)
+                refuse("TOO_FEW_SIGNERS")(passing)
+
+        return behind(call, ledger, alter, QUERY).value
+
+    assert attempt(refuse("NO_CONTRACT", grpc.StatusCode.NOT_FOUND)) == TWO
+    assert attempt(refuse("NOT_REGISTERED", grpc.StatusCode.UNAUTHENTICATED)) == TWO
+
+
+def test_a_gateway_that_is_behind_does_not_hide_a_lost_state(call, ledger):
+    def alter(passing):
+        if request_of(passing).HasField("anchor"):
+            (lose_the_state if passing.gateway else refuse("TOO_OLD", grpc.StatusCode.FAILED_PRECONDITION))(passing)
+        first_page_only(passing)
+
+    assert behind(call, ledger, alter, LONG).error == "Q0511"
 
 
 def test_old_nodes_must_be_upgraded(call, ledger):

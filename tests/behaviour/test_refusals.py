@@ -92,10 +92,18 @@ def without_pages(passing):
         raise OldNodeError
 
 
+def one_false_page(passing):
+    if passing.gateway == 0 and passing.method == "ReadPages":
+        passing.answer.pages[0].rows += b"false"
+    else:
+        without_pages(passing)
+
+
 def test_receipts_prove_the_entries_if_no_member_signs_them(call, ledger):
-    with Gateways(ledger, without_pages) as gateways:
+    with Gateways(ledger, one_false_page) as gateways:
         answer = call(ledger, "entries", "cut", 1, via=gateways.addresses)
         assert answer.value == [["kept", ledger.public("client")]] and marks(answer) == [set()]
+    with Gateways(ledger, without_pages) as gateways:
         answer = call(ledger, "entries", "log", 0, key="narrow", via=gateways.addresses)
         assert answer.error and "upgrade the node" in answer.text, answer
 

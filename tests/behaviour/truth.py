@@ -26,9 +26,15 @@ def differences(true: Any, found: Any, place: str = "", mark: str = "") -> Itera
         return
     if place.endswith(".signers") and isinstance(found, list) and sorted(found) == sorted({*found} & {*true}):
         return
+    # Any two of the four members may sign a page.
+    if place.endswith(".signers") and isinstance(found, list) and len({*found} & {0, 1, 2, 3}) == len(true) == 2:
+        return
     if isinstance(true, dict) and isinstance(found, dict):
         marks = {name: "usual" if name in true.get("unproven", ()) else "new" for name in found.get("unproven", ())}
         mark = marks.get("*", mark)
+        # A contract's recent calls are a gateway's report, which may lack some.
+        if "completeness" in marks and "calls" in found:
+            true = {**true, "calls": [call for call in true["calls"] if call in found["calls"]]}
         for name in sorted((true.keys() | found.keys()) - EVIDENCE - {"unproven"}):
             yield from differences(true.get(name), found.get(name), f"{place}.{name}", marks.get(name, mark))
     elif isinstance(true, list) and isinstance(found, list) and len(true) == len(found):

@@ -14,8 +14,10 @@ use clap::Args;
 use clap::builder::PossibleValue;
 use quorate_api::json::Bytes;
 use quorate_client::{Access, Client, ClientError, ErrorCode, Pager};
+use serde::Serialize;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
@@ -116,8 +118,8 @@ impl<T> Pages<T> {
         // To a pager, 0 means no limit.
         pager = pager.limit(limit.map_or(0, |limit| limit.max(1)));
         let first = pager.next().await.map_err(|error| match consistency.failure(error) {
-            failure if failure.code == ErrorCode::StateGone && at.is_some() => {
-                failure.only_fix("begin the list again; or leave out --at, to go on in a newer state")
+            failure if at.is_some() && [ErrorCode::StateGone, ErrorCode::TooOld].contains(&failure.code) => {
+                failure.only_fix("give --at the block that the first part has printed; or begin the list again; or leave out --at, to go on in a newer state")
             }
             failure => failure,
         })?;
@@ -144,18 +146,25 @@ impl<T> Pages<T> {
         Ok(page)
     }
 
-    /// Says how to go on if the list has reached its limit, and returns the JSON fields that say the same.
-    pub(crate) fn tail(self, context: &Context) -> Tail {
-        self.tail_with(context, |last| (shell_word(last), String::new()))
+    /// Ends `list`, and says how to go on if it has reached its limit.
+    pub(crate) fn end<E: Serialize + ToSchema>(self, context: &Context, list: Listing<'_, E, Tail>) {
+        self.end_with(context, list, |last| (shell_word(last), String::new()));
     }
 
-    /// Like [`Pages::tail`]. `spell` gives the value of `--after`, and any advice that follows the options.
-    pub(crate) fn tail_with(self, context: &Context, spell: impl FnOnce(&[u8]) -> (String, String)) -> Tail {
+    /// Like [`Pages::end`]. `spell` gives the value of `--after`, and any advice that follows the options.
+    pub(crate) fn end_with<E: Serialize + ToSchema>(
+        self,
+        context: &Context,
+        list: Listing<'_, E, Tail>,
+        spell: impl FnOnce(&[u8]) -> (String, String),
+    ) {
         let last = self.last.filter(|_| self.pager.rest().is_some());
-        if let Some((after, advice)) = last.as_deref().map(spell) {
-            note_rest(context, "--after", &format!("{after} --at {}{advice}", self.pager.height()));
+        list.end(&Tail::of(last.as_deref().map(|last| Next::After(Bytes::of(last)))));
+        if let Some((last, (after, advice))) = last.as_deref().map(|last| (last, spell(last))) {
+            // Apart from its option, such a value would be read as another option.
+            let joint = if last.starts_with(b"-") { '=' } else { ' ' };
+            note_rest(context, &format!("--after{joint}{after} --at {}{advice}", self.pager.height()));
         }
-        Tail::of(last.map(|last| Next::After(Bytes::of(&last))))
     }
 }
 
@@ -182,7 +191,7 @@ pub(crate) fn note_agreed(context: &Context, height: u64) {
     context.output.note(format!("agreed: f + 1 members have signed this for block {height}"));
 }
 
-/// Tells the user how to get the rest of a truncated list: by giving `value` to `option`.
-pub(crate) fn note_rest(context: &Context, option: &str, value: &str) {
-    context.output.note(format!("the list goes on; to see the next part, add: {option} {value}"));
+/// Tells the user how to get the rest of a truncated list: by adding `options`.
+pub(crate) fn note_rest(context: &Context, options: &str) {
+    context.output.note(format!("the list goes on; to see the next part, add: {options}"));
 }

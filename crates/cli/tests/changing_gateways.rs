@@ -22,7 +22,7 @@ use tower_service::Service;
 
 /// The methods that need old blocks.
 const NEED_BLOCKS: [&str; 6] =
-    ["Subscribe", "GetBlock", "GetHeaders", "GetOutcome", "ReadLocal", "ReadSigned"];
+    ["Subscribe", "GetBlock", "GetHeaders", "GetOutcome", "ReadLocal", "ReadPages"];
 
 struct Gateway {
     replica: Mutex<Channel>,

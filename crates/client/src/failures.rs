@@ -57,6 +57,11 @@ impl GatewayError {
     }
 }
 
+/// A status with the message and the cause of `status`, which counts as no answer.
+pub(crate) fn as_unavailable(status: &Status) -> Status {
+    Status::with_details(Code::Unavailable, status.message(), status.details().to_vec().into())
+}
+
 const UPGRADE: &str = "it does not know this call: upgrade the node";
 
 /// An answer that has arrived, but is of no use.

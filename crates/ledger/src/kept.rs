@@ -48,7 +48,10 @@ impl KeptState {
         Ok(Some(Query {
             name: name.to_owned(),
             rules: ActiveRules { ledger, application: rules::FIRST },
-            state: self.clone(),
+            snapshot: self.snapshot.clone(),
+            config: self.config.clone(),
+            modules: self.modules.clone(),
+            is_private: self.is_private,
             sender,
             roles: self.roles.held(&of_sender, &sender),
         }))

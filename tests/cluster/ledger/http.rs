@@ -179,8 +179,8 @@ fn every_route_answers_as_described(address: &str, txid: &str) {
             let answer = ask(address, &request, r#"{"hex":"00"}"#);
             let described = &operation["responses"][answer.status.to_string()];
             assert!(described.is_object(), "{request}: status {} is not described", answer.status);
-            // A query needs an access token, which names its caller.
-            let refused = if path.starts_with("/v1/query/") { 401 } else { 400 };
+            // The ledger has no contract.
+            let refused = if path.starts_with("/v1/query/") { 404 } else { 400 };
             let expected = if method == "get" && query.is_empty() { 200 } else { refused };
             assert_eq!(answer.status, expected, "{request}: {}", answer.body);
             let contents = described["content"].as_object().unwrap();

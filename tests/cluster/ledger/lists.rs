@@ -81,6 +81,12 @@ fn a_list_is_one_moment_or_fails() {
     assert_eq!(same["height"].to_string(), height);
     assert_eq!(rest("--limit 0")["entries"], json!([]));
 
+    submit(&net, ["-x", "-y"].map(|key| put(key.to_owned())));
+    let said = String::from_utf8(net.run(&words("kv list --limit 1")).stderr).unwrap();
+    let second =
+        net.json(&words(&format!("kv list --limit 1 {}", said.trim().split_once("add: ").unwrap().1)));
+    assert_eq!(second["entries"][0]["key"], "-y");
+
     // A node that restarts forgets the state that it held.
     net.succeed(&["testnet", "restart", "0"]);
     until("the node votes", || net.status().0);

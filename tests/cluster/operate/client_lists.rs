@@ -102,9 +102,14 @@ fn x8_the_ledgers_own_lists_need_a_quorum_unless_they_are_local() {
     // The other members can still sign, or prove single entries.
     for (killed, unproven) in [("3 2", Value::Null), ("1", json!(["completeness"]))] {
         words(killed).into_iter().for_each(|node| net.succeed(&["testnet", "kill", node]));
-        for line in ["member list", &show] {
+        for line in ["member list --consistency local", &show] {
             assert_eq!(net.json(&words(line))["unproven"], unproven, "{line}");
         }
+        assert!(
+            net.fail(&words("--timeout 1s member list"), 75)["fix"]
+                .to_string()
+                .contains("--consistency local")
+        );
     }
     for (list, mut signed) in lists.into_iter().zip(signed) {
         let refused = net.run(&words(&format!("--timeout 1s {list}")));

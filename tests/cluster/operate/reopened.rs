@@ -180,7 +180,10 @@ fn o7_nodes_serve_and_carry_what_a_reopened_ledger_has_inherited() {
     assert_eq!(texts(&new(&first)), ALL[..1]);
     assert!(get(&lacking, "/v1/topics/t?read=local&from=1").contains("reopened.redb is damaged"));
     assert!(status(&lacking)["alarms"].to_string().contains("reopened.redb"));
-    assert_eq!(texts(&new(&["-e", &lacking, "-e", &holding, "topic", "read", "t"])), ALL);
+    // Only one member has the second entry, so nothing proves its author.
+    let read = ["-e", &lacking, "-e", &holding, "topic", "read", "t"];
+    assert!(refused(&read).contains("--consistency proven"));
+    assert_eq!(texts(&new(&[&read[..], &["--consistency", "proven"]].concat())), ALL);
     assert!(refused(&["verify", "new/node3"]).contains("reopened.redb is damaged"));
     assert!(refused(&["backup", "create", "bad", "--dir", "new/node3"]).contains("no intact reopened.redb"));
     assert!(refusal(&net, &["backup", "verify", "copy"]).contains("belongs to another ledger"));

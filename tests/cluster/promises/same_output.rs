@@ -48,6 +48,7 @@ fn known(line: &str, text: &str) -> String {
         for field in ["consistency", "current", "snapshot", "first_height", "last_height", "unproven"] {
             list.remove(field);
         }
+        list.retain(|field, _| field != "height" || line != "contract list");
         return format!("{:#}", Value::Object(list));
     }
     let starts = ["rules    ", "roles    ", "  \"rules\": ", "  \"changes\": "];

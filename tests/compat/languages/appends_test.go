@@ -178,14 +178,14 @@ func appendExactlyOnce(t *testing.T, l language) {
 // expectEachOnce reads the topic with proofs, and past the proxies.
 func expectEachOnce(t *testing.T, ledger *harness.Network) {
 	var topic struct {
-		Current, More bool
-		Entries       []struct{ Entry string }
+		More    bool
+		Entries []struct{ Entry string }
 	}
 	output := ledger.Run(t, "-o", "json", "--timeout", harness.Patience.String(),
-		"topic", "read", "log", "--consistency", "current", "--no-authors")
+		"topic", "read", "log")
 	harness.Check(t, json.Unmarshal(output, &topic))
-	if !topic.Current || topic.More || len(topic.Entries) != entries {
-		t.Errorf("the topic has %d entries (current: %t, more: %t)", len(topic.Entries), topic.Current, topic.More)
+	if topic.More || len(topic.Entries) != entries {
+		t.Errorf("the topic has %d entries (more: %t)", len(topic.Entries), topic.More)
 	}
 	times := map[string]int{}
 	for _, one := range topic.Entries {

@@ -148,7 +148,7 @@ impl Command {
                 KeyUse::Nothing
             }
             Self::Why { .. }
-            | Self::Member(member::Command::List | member::Command::Request { .. })
+            | Self::Member(member::Command::List { .. } | member::Command::Request { .. })
             | Self::Client(Access::List { .. } | Access::Show { .. })
             | Self::Operator(Operators::List { .. })
             | Self::Role(role::Command::List { .. } | role::Command::Show { .. })

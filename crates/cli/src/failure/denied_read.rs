@@ -16,8 +16,9 @@ pub(super) fn denied_read(cause: &Cause) -> Failure {
         }
         _ => ("none of its roles has this right", "read RANGE"),
     };
+    let app = if right.ends_with("RANGE") { "; for data outside kv, add --app NAME" } else { "" };
     failure
         .why(format!("the ledger is private, and {why}"))
         .fix("see the key's roles: quorate client show CLIENT")
-        .fix(format!("an operator can grant the right: quorate role allow ROLE {right}"))
+        .fix(format!("an operator can grant the right: quorate role allow ROLE {right}{app}"))
 }

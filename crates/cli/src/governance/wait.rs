@@ -89,6 +89,22 @@ pub(crate) async fn for_epoch(context: &Context, client: &Client, height: u64) -
     until_stopped(context, Waiter::new(context, client).epoch(height), stopped).await
 }
 
+/// Repeats `read` while no gateway answers, up to the timeout. All of them restart at the end of an epoch, which soon
+/// follows the last approval of a change of members.
+pub(crate) async fn across_epochs<T>(context: &Context, read: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let begun = Instant::now();
+    loop {
+        match read().await {
+            Err(failure)
+                if failure.code == ErrorCode::Unreachable && begun.elapsed() < context.global.timeout =>
+            {
+                pause(begun).await;
+            }
+            found => return found,
+        }
+    }
+}
+
 /// Tells a user who does not wait how long the change in `known` will take. `again` is a command
 /// that waits for it.
 pub(crate) fn estimate(context: &Context, known: &Membership, again: &str) {

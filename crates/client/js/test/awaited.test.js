@@ -15,7 +15,8 @@ const count = (proxy, method) => proxy.calls.filter((one) => one === method).len
 function lack(...answers) {
   for (const [at, answer] of answers.entries()) {
     const why = answer === onItsWay ? "its block is on its way (Q0503)" : "its block is pruned (Q0509)";
-    world.proxies[at].before = { GetBlock: answer, GetHeaders: answer, Subscribe: answer, ReadLocal: answer };
+    const methods = ["GetBlock", "GetHeaders", "Subscribe", "ReadLocal", "ReadPages"];
+    world.proxies[at].before = Object.fromEntries(methods.map((method) => [method, answer]));
     world.proxies[at].lies = { GetOutcome: (found) => Object.assign(found, { receipt: null, unknown: { why } }) };
   }
 }

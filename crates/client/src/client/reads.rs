@@ -119,7 +119,7 @@ impl Client {
 
     /// See [`crate::Topic::read_from`].
     pub(crate) async fn topic_entries(&self, wanted: Wanted) -> Result<Vec<TopicEntry>, ClientError> {
-        let height = self.read_index().await?;
+        let height = self.current_height().await?;
         let read = async {
             let (mut pages, mut entries) =
                 (ProvenEntries::new(self, wanted, (Guarantee::Current, height)).await?, Vec::new());
@@ -137,14 +137,8 @@ impl Client {
         wanted: Wanted,
         guarantee: Guarantee,
     ) -> Result<ProvenEntries, ClientError> {
-        let height = if guarantee == Guarantee::Current { self.read_index().await? } else { 0 };
+        let height = if guarantee == Guarantee::Current { self.current_height().await? } else { 0 };
         self.in_time(ProvenEntries::new(self, wanted, (guarantee, height))).await
-    }
-
-    /// Returns the read index (X1): a height whose state includes every write that was acknowledged
-    /// before this call.
-    pub(crate) async fn read_index(&self) -> Result<u64, ClientError> {
-        self.with_quorum(read_index(&self.pool, false)).await
     }
 
     /// Awaits `read`, which needs answers from a quorum. Fails if the client's timeout elapses

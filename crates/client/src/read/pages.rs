@@ -3,15 +3,17 @@
 use super::topic::TopicEntry;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::failures::Failures;
+use crate::failures::{Failures, as_unavailable};
 use crate::gateways::{Api, Header, Pool};
 use futures_util::future::BoxFuture;
 use quorate_api::{Reason, v1};
 use quorate_proof::page::{Anchor, Entries, Page, Question};
 use quorate_types::{Digest, LedgerTime, ReplicaId, Seq, Signature};
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
+use tonic::{Code, Status};
 
 /// How far the client reads ahead of its caller. So a slow caller needs no old state from the members, and a
 /// shorter list can begin again if they lose its state.
@@ -166,7 +168,7 @@ impl Pages {
             let answer =
                 if last.is_some() { timeout_at(deadline, asked).await.ok() } else { Some(asked.await) };
             match answer {
-                Some(Err(ClientError::Unreachable(why) | ClientError::TooOld(why))) => last = Some(why),
+                Some(Err(ClientError::Unreachable(why))) => last = Some(why),
                 Some(answer) => return answer,
                 None => {}
             }
@@ -183,27 +185,46 @@ impl Pages {
         first: Option<&str>,
         request: &v1::PagesRequest,
     ) -> Result<(String, Answer), ClientError> {
-        let pool = &*self.client.pool;
+        let (pool, denials) = (&*self.client.pool, &AtomicUsize::new(0));
         let ask = |mut api: Api| async move {
             let mut asked = tonic::Request::new(request.clone());
             if let Some(token) = &self.token {
                 asked.metadata_mut().insert("authorization", token.clone());
             }
-            let answer = api.read_pages(asked).await?;
+            let answer = api.read_pages(asked).await.map_err(|status| {
+                denials.fetch_add((status.code() == Code::Unauthenticated).into(), Ordering::Relaxed);
+                if request.local { status } else { without_claim(status) }
+            })?;
             let epoch = answer.get_ref().epoch;
             let is_known = request.local || pool.trust.learn(&mut api, epoch).await;
             let latest = pool.root().members().epoch().get();
             // Former members cannot speak of later blocks, but an honest gateway may be behind.
             match is_known && (request.local || epoch >= latest) {
                 true => Ok(answer),
-                false => Err(tonic::Status::unavailable(format!("it is in epoch {epoch}, not {latest}"))),
+                false => Err(Status::unavailable(format!("it is in epoch {epoch}, not {latest}"))),
             }
         };
         let known = self.progress.latest.as_ref().map(|(_, anchor)| anchor);
         let check = |answer| {
             checked(pool, (request, known), self.progress.open.clone(), answer).map_err(str::to_owned)
         };
-        pool.first_valid_from(first, &pool.pages_delay, ask, |_| None, check).await
+        match pool.first_valid_from(first, &pool.pages_delay, ask, |_| None, check).await {
+            Err(ClientError::MayNotRead(why))
+                if !request.local && denials.load(Ordering::Relaxed) < pool.witnesses() =>
+            {
+                Err(ClientError::Unreachable(why))
+            }
+            answer => answer,
+        }
+    }
+}
+
+/// Only signatures can say that something is absent. So a gateway that lacks a contract or a block has just failed to
+/// answer, and its refusal must not outrank those of the others.
+fn without_claim(status: Status) -> Status {
+    match ClientError::of_status("", &status) {
+        ClientError::NotFound(_) | ClientError::TooOld(_) => as_unavailable(&status),
+        _ => status,
     }
 }
 

@@ -137,13 +137,14 @@ impl ProvenEntries {
 
     fn page(&mut self) -> BoxFuture<'_, Result<Vec<TopicEntry>, ClientError>> {
         Box::pin(async move {
+            let mut lie = None;
             if self.asks_members {
                 match self.signed_page(false).await {
-                    Err(error) if !matches!(error, ClientError::BadAnswer { .. }) => {
-                        self.asks_members = false
-                    }
-                    page => return page,
+                    Ok(page) => return Ok(page),
+                    Err(error @ ClientError::BadAnswer { .. }) => lie = Some(error),
+                    Err(_) => {}
                 }
+                self.asks_members = false;
             }
             let (pool, topic, from) = (&*self.client.pool, &self.wanted.topic[..], self.wanted.from);
             if from >= self.authors_from {
@@ -154,7 +155,7 @@ impl ProvenEntries {
                         return self.signed_page(true).await;
                     }
                     Err(Lack::NoProof { until, .. }) => self.authors_from = until,
-                    Err(lack) => return Err(lack.into_error()),
+                    Err(lack) => return Err(lie.unwrap_or_else(|| lack.into_error())),
                 }
             }
             let end = self.authors_from.min(self.wanted.end);

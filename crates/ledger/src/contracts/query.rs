@@ -1,8 +1,8 @@
 //! Calls a contract outside any block (W7).
 
-use super::{Caller, Registry};
+use super::{Caller, Modules, Registry};
 use crate::application::{Execution, TransactionContext};
-use crate::kept::KeptState;
+use crate::config::LedgerConfig;
 use crate::leaves::Leaves;
 use crate::namespace::{BlockState, Namespace};
 use crate::roles::HeldRoles;
@@ -10,13 +10,17 @@ use crate::snapshot::Snapshot;
 use crate::versions::ActiveRules;
 use quorate_types::{LedgerTime, PublicKey, Seq, TransactionId, roles};
 use std::io;
+use std::sync::Arc;
 
-/// All that one sender's call of one contract needs. It holds no lock. See [`KeptState::query`].
+/// All that one sender's call of one contract needs. It holds no lock. See [`crate::KeptState::query`].
 #[derive(Debug)]
 pub struct Query {
     pub(crate) name: String,
     pub(crate) rules: ActiveRules,
-    pub(crate) state: KeptState,
+    pub(crate) snapshot: Snapshot,
+    pub(crate) config: Arc<LedgerConfig>,
+    pub(crate) modules: Arc<Modules>,
+    pub(crate) is_private: bool,
     pub(crate) sender: PublicKey,
     pub(crate) roles: HeldRoles,
 }
@@ -41,8 +45,7 @@ impl Query {
     /// # Errors
     /// If the disk or the engine fails: see [`super::is_engine_failure`].
     pub fn run(&self, payload: &[u8], now: LedgerTime) -> io::Result<Answer> {
-        let (KeptState { snapshot, config, modules, is_private, .. }, rules) =
-            (&self.state, self.rules.ledger);
+        let (Self { snapshot, config, modules, is_private, .. }, rules) = (self, self.rules.ledger);
         let &Snapshot { height, time, ref tree } = snapshot;
         // A query shows no more than the contract's data does.
         let may_call = &|name: &str| !is_private || self.roles.may_query(name);

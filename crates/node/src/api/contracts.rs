@@ -108,8 +108,24 @@ impl Service {
         Ok((answer.await?, place.queue))
     }
 
-    /// Admits a query. Its sender is `claimed`, or else the key of the caller's token. Everybody may read all data of
-    /// a ledger that is not private, so there a caller needs no token, and may ask in any sender's name.
+    /// The key of the caller's token. Everybody may read all data of a ledger that is not private, so there a caller
+    /// needs no token, and may ask in the name of any `claimed` sender.
+    pub(super) fn querying_key(
+        &self,
+        reader: &Reader,
+        claimed: Option<PublicKey>,
+    ) -> Result<Option<PublicKey>, Status> {
+        let is_private = is_private(&self.shared.state.read());
+        // A bad token must not silently give the answer for another sender.
+        let needs_key = is_private || (claimed.is_none() && reader.has_token());
+        let key = if needs_key { Some(reader.key()?) } else { reader.key().ok() };
+        if is_private && claimed.is_some() && claimed != key {
+            return Err(refuse(Reason::BadRequest, "the call's sender must be the key of the access token"));
+        }
+        Ok(key)
+    }
+
+    /// Admits a query. Its sender is `claimed`, or else the key of the caller's token.
     pub(super) fn query_place(
         &self,
         reader: &Reader,
@@ -117,14 +133,8 @@ impl Service {
         contract: &str,
         payload: &[u8],
     ) -> Result<Place<'_>, Status> {
-        let is_private = is_private(&self.shared.state.read());
-        // A bad token must not silently give the answer for another sender.
-        let needs_key = is_private || (claimed.is_none() && reader.has_token());
-        let key = if needs_key { Some(reader.key()?) } else { reader.key().ok() };
+        let key = self.querying_key(reader, claimed)?;
         let sender = claimed.or(key).unwrap_or(NOBODY);
-        if is_private && key != Some(sender) {
-            return Err(refuse(Reason::BadRequest, "the call's sender must be the key of the access token"));
-        }
         check_name(contract)
             .map_err(|why| refuse(Reason::NoContract, format!("there is no such contract: {why}")))?;
         access_log::reads(|| json!({ "contract": contract }));

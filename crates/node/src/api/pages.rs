@@ -112,9 +112,14 @@ impl Service {
     /// Waits for the requested block, and then for a place.
     async fn first_place(&self, request: &v1::PagesRequest) -> Result<SemaphorePermit<'_>, Status> {
         self.reach((request.at_least.max(request.anchor.unwrap_or(0)), 0), BLOCK_WAIT).await?;
+        Ok(self.page_place().await)
+    }
+
+    /// A list needs a place before it holds a state, since a node has only so many holds.
+    pub(crate) async fn page_place(&self) -> SemaphorePermit<'_> {
         let call = Call::current();
         let _in_line = call.first_for_a_place().await;
-        Ok(self.reading.places.first_pages.acquire().await.expect("nothing may close the semaphore"))
+        self.reading.places.first_pages.acquire().await.expect("nothing may close the semaphore")
     }
 
     async fn entries_page(
@@ -148,6 +153,8 @@ impl Service {
         let place = self.query_place(reader, Some(call.sender), &call.contract, &call.payload)?;
         self.reach((request.at_least, 0), BLOCK_WAIT).await?;
         let read = self.begin_pages(request).await?;
+        // The ledger may have turned private meanwhile.
+        self.querying_key(reader, Some(call.sender))?;
         let make = self.page_maker(&read, Question::Call(call), request);
         let made = self.on_thread(place.turn().await, make).await?;
         self.signed(vec![made], request).await

@@ -152,6 +152,6 @@ async fn on_a_private_ledger_each_read_needs_its_own_right() {
     assert_eq!(count.keys("").all().await.unwrap().entries[0].key, own.0);
     assert!(count.get(own.0).await.unwrap().is_some());
     json(&net, 1, "role revoke default call --app count");
-    assert_eq!(text(&net, 1, "-q contract query count a --key keys/client.pem"), "2\n", "a reader may query");
+    assert_eq!(net.text("-q contract query count a --key keys/client.pem").trim(), "2", "a reader may query");
     has(&count.watch(1).next().await.unwrap_err().to_string(), &[fix]);
 }

@@ -122,7 +122,7 @@ async fn list(context: &Context, client: &Client, from: Option<u64>, limit: u64)
         rows.reverse();
     }
     if let Some(height) = rest {
-        note_rest(context, "--from-block", &height.to_string());
+        note_rest(context, &format!("--from-block {height}"));
     }
     let document = BLOCK_LIST.of(&BlockList { blocks: documents, more: rest.is_some(), next: rest });
     context.output.table(&document, "blocks", &["BLOCK", "TIME", "TXS", "HASH", "SIGNED BY"], &rows);

@@ -75,7 +75,7 @@ pub(crate) enum Lease {
         #[command(flatten)]
         wait: Wait,
     },
-    /// List the locks that are held, as one replica reports them, without a proof
+    /// List the locks that are held
     List(super::leases::Asked),
     /// Show who holds a lock now, and until when
     ///

@@ -278,7 +278,7 @@ async fn list(context: &Context, prefix: Vec<u8>, keys_only: bool, part: Part) -
     while let Some(entries) = pages.next().await? {
         list.page(&entries, document, row);
     }
-    list.end(&pages.tail(context));
+    pages.end(context, list);
     Ok(())
 }
 

@@ -59,7 +59,7 @@ pub(super) async fn list(context: &Context, Asked { prefix, part }: Asked) -> Re
             vec![name, fence, until, names.author(&lease.sender), about]
         });
     }
-    list.end(&pages.tail(context));
+    pages.end(context, list);
     Ok(())
 }
 

@@ -20,7 +20,7 @@ use clap::builder::PossibleValue;
 use documents::{ListedTopic, TOPIC_APPEND, TOPIC_LIST, TOPIC_READ, TOPIC_WATCH};
 use quorate_api::json::Bytes;
 use quorate_client::sealed::Name;
-use quorate_client::{Guarantee, Operation, OperationOutput, TopicLeaf};
+use quorate_client::{ErrorCode, Guarantee, Operation, OperationOutput, TopicLeaf};
 use read::Read;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -163,7 +163,7 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             let done = match consistency.as_str() {
                 "proven" => read.proven(Guarantee::Proven).await,
                 "local" => read.local().await,
-                _ => read.proven(Guarantee::Current).await.map_err(or_local),
+                _ => read.proven(Guarantee::Current).await.map_err(|failure| or_local(or_proven(failure))),
             };
             let Err(failure) = done else { return Ok(()) };
             Err(with_old_entries(&read.client, failure).await)
@@ -176,6 +176,14 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             watch::follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, &open, raw).await
         }
     }
+}
+
+/// Names the level at which one replica with the entries is enough.
+fn or_proven(failure: Failure) -> Failure {
+    if failure.code != ErrorCode::TooOld {
+        return failure;
+    }
+    failure.fix("or take one replica's proof, which may be old or lack the authors: --consistency proven")
 }
 
 async fn list(context: &Context, prefix: Vec<u8>, part: Part) -> Result {
@@ -191,7 +199,7 @@ async fn list(context: &Context, prefix: Vec<u8>, part: Part) -> Result {
     while let Some(topics) = pages.next().await? {
         list.page(&topics, document, |(name, leaf)| vec![context.output.cell(name), leaf.length.to_string()]);
     }
-    list.end(&pages.tail(context));
+    pages.end(context, list);
     Ok(())
 }
 

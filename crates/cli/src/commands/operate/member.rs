@@ -27,6 +27,7 @@ use crate::governance::wait::{self, Wait};
 use crate::governance::{Stage, as_operator, current, outdated, seats, submit_call, verb, what_next};
 use crate::names::word;
 use crate::options::NodeFile;
+use crate::pages::Consistency;
 use crate::schema::Schema;
 use clap::Subcommand;
 use documents::{MEMBER_LIST, MEMBER_PROMOTE, MEMBER_READY, MEMBER_REQUEST};
@@ -42,7 +43,10 @@ const AFTER_THE_EPOCH: &str = "try again once the next epoch has begun; to see w
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum Command {
     /// List the members, the number of tolerated faults, and the proposed changes
-    List,
+    List {
+        #[command(flatten)]
+        consistency: Consistency,
+    },
     /// Write a signed request to admit a node, or to give a member new keys
     ///
     /// Run this on the machine of the node. It needs no operator's key, and its output holds no
@@ -158,7 +162,7 @@ pub(crate) enum Command {
 
 pub(crate) async fn run(context: &Context, command: Command) -> Result {
     match command {
-        Command::List => list::run(context).await,
+        Command::List { consistency } => list::run(context, &consistency).await,
         Command::Request { rotate: false, agent, .. } if agent.is_given() => {
             Err(Failure::new(ErrorCode::Usage)
                 .what("--agent needs --rotate")

@@ -108,11 +108,13 @@ class Reading {
    * @param {bigint} from @param {bigint} end
    */
   async authored(from, end) {
+    let lie = null;
     if (this.#asksMembers) {
       try {
         return await this.#signed(from, end, false);
       } catch (error) {
-        if (error instanceof ProofError || !(error instanceof QuorateError)) throw error;
+        if (!(error instanceof QuorateError)) throw error;
+        if (error instanceof ProofError) lie = error;
         this.#asksMembers = false;
       }
     }
@@ -120,7 +122,7 @@ class Reading {
     if ("found" in result) return result.found.map(({ place, value, by }) => entryOf(place, value, by, NOTHING));
     this.#asksMembers = [saysReadDenied, saysRemoved].some((says) => this.#isUnprovable(result.failures, says));
     if (this.#asksMembers) return this.#signed(from, end, true);
-    throw conclusion(result.failures, this.#core.gateways.length, this.#core.faults);
+    throw lie ?? conclusion(result.failures, this.#core.gateways.length, this.#core.faults);
   }
 
   /** @param {bigint} from @param {bigint} end @param {boolean} retries */

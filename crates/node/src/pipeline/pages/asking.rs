@@ -163,17 +163,20 @@ impl Read {
             let ready = BTreeSet::from_iter(
                 firsts.iter().filter(|(_, first)| **first <= height).map(|(peer, _)| *peer),
             );
-            let (wanted, until) = match begun.elapsed() < HEDGE {
-                true => (self.peers.len().min(2 * self.needed), begun + HEDGE),
-                false => (self.needed, begun + PATIENCE),
+            // A peer that is ahead may be correct while a ready one is not, so only silent peers are given up early.
+            let waited = begun.elapsed();
+            let (awaited, until) = match waited {
+                _ if waited < HEDGE => (self.peers.len(), begun + HEDGE),
+                _ if waited < PATIENCE => (firsts.len(), begun + PATIENCE),
+                _ => (0, begun),
             };
-            if ready.len() >= wanted {
+            if ready.len() >= awaited.clamp(self.needed, 2 * self.needed) {
                 let (kept, holder) = (&shared.pages.kept, (shared.me, self.replies.id));
                 self.anchor = kept.hold(&shared.state, holder, None);
                 kept.hold(&shared.state, holder, Some(self.anchor));
                 return Ok(ready);
             }
-            if begun.elapsed() >= PATIENCE {
+            if waited >= PATIENCE {
                 let silent =
                     self.peers.iter().filter(|peer| !ready.contains(peer)).map(|peer| (*peer, Lack::Silent));
                 return Err(silent.chain(self.absent.clone()).collect());

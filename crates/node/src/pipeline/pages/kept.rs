@@ -8,7 +8,7 @@ use crate::pipeline::channel::lock;
 use quorate_ledger::tree::Tree;
 use quorate_ledger::{KeptState, SharedState};
 use quorate_types::{ReplicaId, Seq};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -63,7 +63,8 @@ impl Table {
         let state = state.read();
         if let Some(used) = self.wanted(state.height()) {
             let new = || Entry { state: state.keep(), since: Instant::now(), used };
-            self.states.entry(state.height()).or_insert_with(new);
+            // A state ages only once it is no longer the newest.
+            self.states.entry(state.height()).or_insert_with(new).since = Instant::now();
         }
         state.height()
     }
@@ -72,8 +73,14 @@ impl Table {
     fn expire(&mut self, now: Instant) -> Vec<Entry> {
         self.holds.retain(|_, (_, since)| now < *since + HOLD_LIMIT);
         self.pins.retain(|_, last| now < *last + IDLE_LIMIT);
+        // Execution waits for this lock, so the work must not be the product of holds and states.
+        let held = || self.holds.values().map(|(heights, _)| heights);
+        let all_from =
+            held().filter(|heights| heights.start() < heights.end()).map(RangeInclusive::start).min();
+        let single = BTreeSet::from_iter(held().map(RangeInclusive::start).chain(self.pins.keys()));
         let has_ended = |(height, entry): &(&Seq, &Entry)| {
-            now >= entry.since + AGE_LIMIT || self.wanted(**height).is_none()
+            let is_wanted = single.contains(height) || all_from.is_some_and(|first| first <= *height);
+            now >= entry.since + AGE_LIMIT || !is_wanted
         };
         let ended = Vec::from_iter(self.states.iter().filter(has_ended).map(|(height, _)| *height));
         ended.iter().filter_map(|height| self.states.remove(height)).collect()
@@ -91,6 +98,7 @@ impl Kept {
     pub(crate) fn hold(&self, state: &SharedState, holder: Holder, height: Option<Seq>) -> Seq {
         let mut table = lock(&self.table);
         let heights = height.map_or_else(|| state.read().height()..=Seq::new(u64::MAX), |only| only..=only);
+        table.holds.remove(&holder);
         if table.holds.range((holder.0, 0)..=(holder.0, u64::MAX)).nth(HOLDS_PER_MEMBER).is_none() {
             table.holds.insert(holder, (heights, Instant::now()));
         }

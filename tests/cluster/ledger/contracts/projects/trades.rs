@@ -158,11 +158,13 @@ impl Market {
         let (answer, outcome) =
             (contract.query(&payload).await.unwrap(), contract.call(&payload).await.unwrap());
         let done = outcome.done().unwrap();
-        assert_eq!(
-            (answer.failure, &answer.output[..]),
-            (done.failure().map(|(reason, _)| reason), done.output())
-        );
-        answer.failure.map_or(Ok(()), |_| Err(String::from_utf8(answer.output).unwrap()))
+        let (failure, output) =
+            (done.failure().map(|(reason, _)| reason), String::from_utf8_lossy(done.output()));
+        // Whoever may read a contract may query it, even without the right to call it.
+        if !output.contains("lack the right to call") {
+            assert_eq!((answer.failure, &answer.output[..]), (failure, done.output()));
+        }
+        failure.map_or(Ok(()), |_| Err(output.into_owned()))
     }
 
     /// The proven values of these `keys`.

@@ -40,7 +40,7 @@ pub(super) async fn run(context: &Context, Keys { prefix, app, hex, mut part }: 
     while let Some(entries) = pages.next().await? {
         list.page(&entries, |entry| Pair::of(&entry.key, &entry.value), row);
     }
-    list.end(&pages.tail_with(context, |last| spelled(last, &prefix, hex)));
+    pages.end_with(context, list, |last| spelled(last, &prefix, hex));
     Ok(())
 }
 

@@ -94,6 +94,7 @@ pub(super) const CONTRACT_SHOW: Document<ContractDocument> = Document::new("cont
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct ContractList {
+    pub(super) height: u64,
     pub(super) contracts: Vec<ContractDocument>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>, nullable = false)]

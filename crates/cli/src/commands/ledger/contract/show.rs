@@ -4,6 +4,7 @@ use super::documents::{CONTRACT_LIST, CONTRACT_SHOW, ContractDocument, ContractL
 use crate::context::Context;
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{existing, refused};
+use crate::governance::note_source;
 use crate::pages::Consistency;
 use crate::safe_files;
 use crate::schema::Hash;
@@ -26,8 +27,12 @@ const fn state(record: &ContractRecord) -> &'static str {
 
 pub(super) async fn list(context: &Context, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
-    let contracts =
-        consistency.access(&client).contracts().await.map_err(|error| consistency.failure(error))?;
+    let (all, height) = consistency
+        .access(&client)
+        .application_listing()
+        .await
+        .map_err(|error| consistency.failure(error))?;
+    let contracts = Vec::from_iter(all.into_iter().filter_map(|(name, record)| Some((name, record?))));
     let row = |(name, record): &(String, ContractRecord)| {
         let ContractRecord { deployed, module, .. } = record;
         vec![
@@ -39,7 +44,11 @@ pub(super) async fn list(context: &Context, consistency: &Consistency) -> Result
         ]
     };
     let entries = Vec::from_iter(contracts.iter().map(|(name, record)| document(name, record)));
-    let document = CONTRACT_LIST.of(&ContractList { contracts: entries, unproven: consistency.unproven() });
+    let document = CONTRACT_LIST.of(&ContractList {
+        height,
+        contracts: entries,
+        unproven: note_source(context, consistency, height),
+    });
     context.output.table(
         &document,
         "contracts",

@@ -115,7 +115,7 @@ impl Read<'_> {
         }
         .map_err(|error| self.unproven(error))?;
         let height = pages.height();
-        self.context.output.note(format!("proven: the topic as of block {height}"));
+        self.context.output.note(format!("{consistency}: the topic as of block {height}"));
         let more = self.from.saturating_add(limit) < pages.topic_length();
         // After a list that ends early, this leaf would skip entries.
         let leaf = (!more).then(|| hex::encode(pages.leaf().to_bytes()));
@@ -234,11 +234,11 @@ impl Read<'_> {
     }
 
     fn end(&self, Printed { list, next, faults, .. }: Printed, more: bool) -> Result {
-        if more {
-            note_rest(self.context, "--from-index", &next.to_string());
-        }
         if let Some(list) = list {
             list.end(&Tail::of(more.then_some(Next::From(next))));
+        }
+        if more {
+            note_rest(self.context, &format!("--from-index {next}"));
         }
         if next == self.from && !more {
             let topic = quoted(&self.topic);

@@ -3,22 +3,34 @@
 use super::documents::{MEMBER_LIST, MemberList};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::governance::documents::ProposalEntry;
+use crate::governance::documents::{COMPLETENESS, ProposalEntry};
 use crate::governance::proposal::{Matter, Proposal, with_other_kinds};
 use crate::governance::seats::SeatingWords;
 use crate::governance::voters::Voters;
 use crate::governance::{seats, unproven_of, wait};
 use crate::key_names::KeyNames;
 use crate::names::{word, words};
+use crate::pages::Consistency;
 use crate::schema::Hash;
 use quorate_client::governance::{Seating, with_addresses};
-use quorate_client::{Client, Evidence, Membership};
+use quorate_client::{Client, ClientError, Evidence, Membership};
 use quorate_crypto::public_key_to_text;
 use quorate_types::{ErrorCode, Pending, Seat, TransactionId};
 
-pub(super) async fn run(context: &Context) -> Result {
+async fn membership(client: &Client, consistency: &Consistency) -> Result<Membership, ClientError> {
+    if !consistency.is_local() {
+        match async { client.access().since(client.current_height().await?).membership().await }.await {
+            // A private ledger proves nothing to a stranger, but its members are public.
+            Err(ClientError::MayNotRead(_)) => {}
+            known => return known,
+        }
+    }
+    client.access().membership().await
+}
+
+pub(super) async fn run(context: &Context, consistency: &Consistency) -> Result {
     let client = context.client(None).await?;
-    let mut known = client.access().membership().await?;
+    let mut known = membership(&client, consistency).await.map_err(|error| consistency.failure(error))?;
     let evidence = match known.evidence {
         Evidence::Proof => "proof",
         Evidence::Agreement => "agreement",
@@ -38,6 +50,8 @@ pub(super) async fn run(context: &Context) -> Result {
     let (voters, others) =
         tokio::join!(voters(&client, &known, &proposals), others(context, &client, &known));
     let voters = voters?;
+    let unproven = unproven_of(&known).or(voters.unproven()).or(others.is_none().then_some(COMPLETENESS));
+    let others = others.unwrap_or_default();
     let entry = |((_, Pending { change, .. }), proposal): (&(_, Pending), &Proposal)| ProposalEntry {
         remove: Some(change.remove.clone()),
         add: Some(change.add.as_ref().map(|joiner| joiner.name.clone())),
@@ -57,7 +71,7 @@ pub(super) async fn run(context: &Context) -> Result {
         evidence,
         proposals: known.proposals.iter().zip(&proposals).map(entry).collect(),
         other_proposals: others.iter().map(Hash::of).collect(),
-        unproven: unproven_of(&known).or(voters.unproven()),
+        unproven,
     });
     context.output.data(&document, || {
         let mut lines = members(&known, &arithmetic);
@@ -73,6 +87,14 @@ pub(super) async fn run(context: &Context) -> Result {
         }
         lines.join("\n")
     });
+    if consistency.is_local() {
+        context
+            .output
+            .note(format!("local: the members at block {}, which may not be the newest", known.height));
+    }
+    if unproven == Some(COMPLETENESS) {
+        context.output.note("a proposal may be missing: too few members have signed the list");
+    }
     Ok(())
 }
 
@@ -86,15 +108,15 @@ async fn voters(client: &Client, known: &Membership, proposals: &[Proposal]) -> 
     Ok(Voters::new(known.approvals, Vec::new(), names))
 }
 
-/// The pending proposals that change no member, as far as the user may read them.
-async fn others(context: &Context, client: &Client, known: &Membership) -> Vec<TransactionId> {
+/// The pending proposals that change no member. `None` if they cannot be read.
+async fn others(context: &Context, client: &Client, known: &Membership) -> Option<Vec<TransactionId>> {
     if known.evidence != Evidence::Proof {
-        return Vec::new();
+        return None;
     }
     let access = client.access().since(known.height.get()).without_retries();
-    let of_access = access.proposals().await.unwrap_or_default();
-    let all = with_other_kinds(context, (client, access), of_access, known).await.unwrap_or_default();
-    all.iter().filter(|one| !matches!(one.matter, Matter::Members(_))).map(|one| one.id).collect()
+    let all =
+        with_other_kinds(context, (client, access), access.proposals().await.ok()?, known).await.ok()?;
+    Some(all.iter().filter(|one| !matches!(one.matter, Matter::Members(_))).map(|one| one.id).collect())
 }
 
 fn members(known: &Membership, arithmetic: &str) -> Vec<String> {

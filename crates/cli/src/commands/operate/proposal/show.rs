@@ -84,9 +84,12 @@ pub(super) async fn one(context: &Context, id: &str) -> Result {
     let prefix = Prefix::read(id)?;
     let context = &as_operator(context);
     let client = context.client(None).await?;
-    let height = client.access().newest().await?.height;
-    let id = prefix.resolve(context, &client, client.access().since(height)).await?;
-    let mut shown = Shown::read(context, &client, id, height).await?;
+    let read = async || {
+        let height = client.access().newest().await?.height;
+        let id = prefix.resolve(context, &client, client.access().since(height)).await?;
+        Ok((id, Shown::read(context, &client, id, height).await?))
+    };
+    let (id, mut shown) = wait::across_epochs(context, read).await?;
     if !context.global.waits {
         context.output.data(&shown.document(), || shown.text());
         return Ok(());
@@ -105,7 +108,8 @@ pub(super) async fn one(context: &Context, id: &str) -> Result {
     }
     let from = wait::for_proposals(context, &client, &[id], shown.height).await?;
     if context.output.is_json() {
-        shown = Shown::read(context, &client, id, from - 1).await?;
+        shown =
+            wait::across_epochs(context, async || Shown::read(context, &client, id, from - 1).await).await?;
     }
     context.output.data(&shown.document(), || format!("{words} (from block {from} on)"));
     Ok(())

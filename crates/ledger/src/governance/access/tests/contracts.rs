@@ -448,16 +448,16 @@ fn w7_a_query_needs_the_right_to_call_or_to_read_and_changes_nothing() {
     let mut query_after = |change, sender| {
         assert_eq!(council.enact(&[change]), DONE);
         let query = council.machine().state().keep().query("count", key(sender)).unwrap().unwrap();
-        query.run(b"p", LedgerTime(HOUR)).unwrap().execution
+        query.run(b"a", LedgerTime(HOUR)).unwrap().execution
     };
     assert_eq!(query_after(reads(KeyRange::prefix(b"some")), 2), Execution::failed(NO_CALL_OUTPUT));
     assert_eq!(
         query_after(AccessChange::SetRegistry(RegistryMode::Closed).into(), 99),
-        Execution::committed("2")
+        Execution::committed("1")
     );
     assert_eq!(
         query_after(AccessChange::SetRegistry(RegistryMode::Private).into(), 2),
         Execution::failed(NO_CALL_OUTPUT)
     );
-    assert_eq!(query_after(reads(KeyRange::ALL), 2), Execution::committed("2"));
+    assert_eq!(query_after(reads(KeyRange::ALL), 2), Execution::committed("1"));
 }

@@ -117,7 +117,7 @@ impl Freshness {
             None => self.catch_up(service).await?,
             Some(_) => (self.0 == Read::Current).then(|| CaughtUp { deadline: Instant::now() + BLOCK_WAIT }),
         };
-        let mut begun = None;
+        let (_place, mut begun) = (service.page_place().await, None);
         if let Some(caught_up) = caught_up {
             let (hold, state) = begin(service)?;
             caught_up.certified(service, state.height).await?;

@@ -94,6 +94,28 @@ fn idle_lists_lose_their_states_before_one_that_is_being_read() {
 }
 
 #[test]
+fn a_member_with_too_many_holds_can_still_narrow_one() {
+    let mut node = Node::new();
+    node.kept.hold(&node.state, holder(0), None);
+    (1..=2 * HOLDS_PER_MEMBER as u64)
+        .for_each(|id| _ = node.kept.hold(&node.state, holder(id), Some(Seq::new(id + 9))));
+    (0..3).for_each(|_| node.block());
+    node.pin(2);
+    assert_eq!(node.swept(BUDGET_BYTES), [2]);
+    assert_eq!(lock(&node.kept.table).holds.len(), HOLDS_PER_MEMBER);
+}
+
+#[test]
+fn a_new_list_of_the_newest_state_gets_its_whole_time() {
+    let mut node = Node::new();
+    node.pin(0);
+    let later = Instant::now();
+    node.pin(0);
+    node.block();
+    assert!(lock(&node.kept.table).states[&Seq::ZERO].since >= later);
+}
+
+#[test]
 fn holds_pins_and_states_end_by_themselves() {
     let (mut node, begun) = (Node::new(), Instant::now());
     node.block();
