@@ -540,7 +540,7 @@ fn private_ledger(net: &Net<'_>) {
     let truth = net.truth(&format!("member list {CLIENT}"));
     let listed = net.json("member list");
     assert_eq!((&listed["evidence"], &listed["members"]), (&json!("agreement"), &truth["members"]));
-    let heard = net.through(&net.honest[1], "member list");
+    let heard = net.through(&net.honest[1], "member list --consistency local");
     assert!(
         heard.stdout.is_empty() && String::from_utf8_lossy(&heard.stderr).contains("cannot be confirmed")
     );

@@ -29,6 +29,8 @@ pub(crate) struct Lacking {
     pruning: usize,
     /// How many know of no such thing.
     denying: usize,
+    /// How many say that the client may not read it.
+    pub(super) forbidding: usize,
 }
 
 impl Lacking {
@@ -38,6 +40,7 @@ impl Lacking {
             ClientError::Unreachable(why) if error.is_on_its_way() => self.awaiting.push(why.clone()),
             ClientError::Pruned(_) => self.pruning += 1,
             ClientError::NotFound(_) => self.denying += 1,
+            ClientError::MayNotRead(_) => self.forbidding += 1,
             _ => {}
         }
     }

@@ -160,13 +160,14 @@ impl Pool {
     where
         F: Future<Output = Result<tonic::Response<W>, tonic::Status>>,
     {
-        self.first_valid_from(None, delay, ask, header, check).await
+        self.first_valid_from((None, 1), delay, ask, header, check).await
     }
 
     /// Like [`Pool::first_valid`], but begins with the gateway at `first`, unless others have lied less.
+    /// Believes that the client may not read the answer only if `witnesses` gateways say so.
     pub(crate) async fn first_valid_from<W, T, F>(
         &self,
-        first: Option<&str>,
+        (first, witnesses): (Option<&str>, usize),
         delay: &HedgeDelay,
         ask: impl Fn(Api) -> F,
         header: impl Fn(&W) -> Option<&v1::Header>,
@@ -180,6 +181,9 @@ impl Pool {
             let mut lacking = Lacking::default();
             let error = match self.ask_in_turn((first, delay), &ask, &header, &check, &mut lacking).await {
                 Ok(found) => return Ok(found),
+                Err(ClientError::MayNotRead(why)) if lacking.forbidding < witnesses => {
+                    ClientError::Unreachable(why)
+                }
                 // Callers have other ways to read after these two.
                 Err(error @ (ClientError::TooOld(_) | ClientError::MayNotRead(_))) => return Err(error),
                 Err(error) => lacking.on_its_way(self).unwrap_or(error),

@@ -10,10 +10,9 @@ use quorate_api::{Reason, v1};
 use quorate_proof::page::{Anchor, Entries, Page, Question};
 use quorate_types::{Digest, LedgerTime, ReplicaId, Seq, Signature};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// How far the client reads ahead of its caller. So a slow caller needs no old state from the members, and a
 /// shorter list can begin again if they lose its state.
@@ -185,16 +184,14 @@ impl Pages {
         first: Option<&str>,
         request: &v1::PagesRequest,
     ) -> Result<(String, Answer), ClientError> {
-        let (pool, denials) = (&*self.client.pool, &AtomicUsize::new(0));
+        let pool = &*self.client.pool;
         let ask = |mut api: Api| async move {
             let mut asked = tonic::Request::new(request.clone());
             if let Some(token) = &self.token {
                 asked.metadata_mut().insert("authorization", token.clone());
             }
-            let answer = api.read_pages(asked).await.map_err(|status| {
-                denials.fetch_add((status.code() == Code::Unauthenticated).into(), Ordering::Relaxed);
-                if request.local { status } else { without_claim(status) }
-            })?;
+            let answer = api.read_pages(asked).await;
+            let answer = if request.local { answer } else { answer.map_err(without_claim) }?;
             let epoch = answer.get_ref().epoch;
             let is_known = request.local || pool.trust.learn(&mut api, epoch).await;
             let latest = pool.root().members().epoch().get();
@@ -208,14 +205,8 @@ impl Pages {
         let check = |answer| {
             checked(pool, (request, known), self.progress.open.clone(), answer).map_err(str::to_owned)
         };
-        match pool.first_valid_from(first, &pool.pages_delay, ask, |_| None, check).await {
-            Err(ClientError::MayNotRead(why))
-                if !request.local && denials.load(Ordering::Relaxed) < pool.witnesses() =>
-            {
-                Err(ClientError::Unreachable(why))
-            }
-            answer => answer,
-        }
+        let witnesses = if request.local { 1 } else { pool.witnesses() };
+        pool.first_valid_from((first, witnesses), &pool.pages_delay, ask, |_| None, check).await
     }
 }
 
