@@ -20,7 +20,7 @@ fn testnet<'p>(place: &'p Place, options: &str) -> Net<'p> {
     let net = place.new_testnet(&[]);
     run(&net, &format!("testnet up --detach{options}"));
     let rows = String::from_iter((0..KEYS).map(|number| format!("k/{number:05},{}\n", "x".repeat(100))));
-    std::fs::write(net.dir().join("keys.csv"), format!("key,value\n{}, \n{rows}", PLACES[0])).unwrap();
+    std::fs::write(net.dir().join("keys.csv"), format!("key,value\n{},x\n{rows}", PLACES[0])).unwrap();
     run(&net, "kv import keys.csv");
     net
 }

@@ -42,7 +42,7 @@ fn steady(text: &str) -> String {
 // Until 0.6: the last release has neither.
 fn known(line: &str, text: &str) -> String {
     // The lists of 0.4.0 also say how they may be torn, old or incomplete.
-    if [" list", "app keys", "topic read"].iter().any(|command| line.contains(command))
+    if [" list", "app keys", "topic read", "role show"].iter().any(|command| line.contains(command))
         && let Ok(Value::Object(mut list)) = serde_json::from_str(text)
     {
         for field in ["consistency", "current", "snapshot", "first_height", "last_height", "unproven"] {
@@ -102,7 +102,7 @@ impl Both<'_> {
     }
 
     fn run_all(&mut self, lines: &str) {
-        lines.split([';', '\n']).for_each(|line| drop(self.run(line)));
+        lines.split([';', '\n']).for_each(|line| drop(self.run(line.trim())));
     }
 
     /// The names in the field `name` of the list that `line` prints, as far as they are plain words.

@@ -15,7 +15,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-const BUDGET_BYTES: usize = 128 << 20;
+/// A node grows by about twice as much: see "Lists" in `docs/internals/performance.md`.
+const BUDGET_BYTES: usize = 48 << 20;
 /// What a state counts for apart from its nodes. This bounds the number of states.
 const STATE_BYTES: usize = 64 << 10;
 /// A hold ends by itself, since its gateway may crash.
@@ -156,7 +157,8 @@ impl Kept {
         let mut states = Vec::from_iter(table.states.values().map(view));
         drop(table);
         let newest = newest.snapshot();
-        while costs.of(&states, (newest.height, &newest.tree), budget) > budget {
+        // One state has no more unsaved nodes than the cache allows, so a lone list never loses it.
+        while states.len() > 1 && costs.of(&states, (newest.height, &newest.tree), budget) > budget {
             let Some(least_used) = (0..states.len()).min_by_key(|at| states[*at].2) else { break };
             let (height, _tree, _) = states.remove(least_used);
             let mut table = lock(&self.table);

@@ -91,6 +91,7 @@ fn idle_lists_lose_their_states_before_one_that_is_being_read() {
     node.block();
     assert!(node.kept.get(&node.state, Seq::new(1)).is_some());
     assert_eq!(node.swept(3 * (VALUE_BYTES + STATE_BYTES) + VALUE_BYTES / 2), [1, 9, 10]);
+    assert_eq!(node.swept(0), [1]);
 }
 
 #[test]
