@@ -33,7 +33,7 @@ def differences(true: Any, found: Any, place: str = "", mark: str = "") -> Itera
         marks = {name: "usual" if name in true.get("unproven", ()) else "new" for name in found.get("unproven", ())}
         mark = marks.get("*", mark)
         # A contract's recent calls are a gateway's report, which may lack some.
-        if "completeness" in marks and "calls" in found:
+        if "completeness" in marks and len(found.get("calls", ())) < len(true.get("calls", ())):
             true = {**true, "calls": [call for call in true["calls"] if call in found["calls"]]}
         for name in sorted((true.keys() | found.keys()) - EVIDENCE - {"unproven"}):
             yield from differences(true.get(name), found.get(name), f"{place}.{name}", marks.get(name, mark))
