@@ -24,6 +24,8 @@ const { file: genesis } = JSON.parse(
 const { id: ledgerId } = await parseGenesis(genesis);
 // Longer than a gateway may be silent, and than a connection may ignore pings.
 const SLOW_MS = PATIENCE_MS + 1_500;
+// An opening connection counts as stalled every 3 s. So the second time would fall into the short handshake.
+const [LOOKUP_MS, HANDSHAKE_MS] = [5_700, 600];
 const AHEAD_MS = 300_000;
 const status = () => frame(encodeMessage("Status", { ledgerId, wallMs: BigInt(Date.now() + AHEAD_MS) }));
 
@@ -36,7 +38,7 @@ mock.method(dns, "lookup", (name, options, done) => {
       addresses.map((address) => ({ address, family: 4 })),
     );
   lookups.push(name);
-  if (name === "slow.test") setTimeout(answer, SLOW_MS, "127.0.0.1");
+  if (name === "slow.test") setTimeout(answer, LOOKUP_MS, "127.0.0.1");
   else if (name === "two.test") setImmediate(answer, "127.0.0.1", "127.0.0.2");
   else if (name !== "stuck.test") lookUp(name, options, done);
 });
@@ -101,7 +103,8 @@ const onLinux = { skip: process.platform !== "linux" };
 
 describe("opening a connection", { concurrency: true, timeout: 50_000 }, () => {
   test("calls wait for a slow lookup and a slow handshake, and look a name up once", async () => {
-    const ledger = await client([`slow.test:${await gateway()}`, `slow.test:${await gateway()}`]);
+    const place = async () => `slow.test:${await gateway(() => HANDSHAKE_MS)}`;
+    const ledger = await client([await place(), await place()]);
     await assert.rejects(ledger.call(0, "GetStatus", {}, { timeoutMs: 10 }));
     const found = await Promise.all([errors(ledger), errors(await client([await gateway(() => SLOW_MS)]))]);
     assert.deepEqual(found, [[null, null], [null]]);

@@ -252,7 +252,11 @@ class Connection {
       onOpen();
     });
     session.on("close", () => activity.onIdle.delete(this.#letGo));
-    session.socket.once("lookup", () => this.#enter(TCP));
+    session.socket.once("lookup", () => {
+      // A slow lookup must not count against the handshakes, since a rival would repeat it.
+      this.#quietTicks = 0;
+      this.#enter(TCP);
+    });
     session.socket.once("connect", () =>
       this.#enter(`the ${address.startsWith("https:") ? "TLS" : "HTTP/2"} handshake`),
     );
