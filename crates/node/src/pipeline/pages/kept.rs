@@ -15,8 +15,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-/// A node grows by about twice as much: see "Lists" in `docs/internals/performance.md`.
-const BUDGET_BYTES: usize = 48 << 20;
+const BUDGET_BYTES: usize = 128 << 20;
 /// What a state counts for apart from its nodes. This bounds the number of states.
 const STATE_BYTES: usize = 64 << 10;
 /// A hold ends by itself, since its gateway may crash.
