@@ -6,7 +6,7 @@ use std::io::Read;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 use support::harness::{Net, Place};
-use support::process::Process;
+use support::process::{Process, peak_kib};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -108,11 +108,7 @@ async fn move_a_key(client: Client) {
 
 /// The highest peak of a node's memory, in MiB.
 fn peak_mib(net: &Net<'_>) -> u64 {
-    let peak = |node: &serde_json::Value| {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", node["pid"])).unwrap();
-        status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap()
-            >> 10
-    };
+    let peak = |node: &serde_json::Value| peak_kib(&node["pid"]) >> 10;
     run(net, "testnet status")["nodes"].as_array().unwrap().iter().map(peak).max().unwrap()
 }
 

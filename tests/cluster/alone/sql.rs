@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, BufWriter, Write};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 use support::harness::{Net, Place};
-use support::process::Process;
+use support::process::{Process, peak_kib};
 
 const RUNS: usize = 3;
 
@@ -36,9 +36,7 @@ fn follow(net: &Net<'_>, db: &Db<'_>) -> (f64, f64) {
         Process(fast(net, &format!("sql follow --db {}", db.url)).stdout(Stdio::piped()).spawn().unwrap());
     assert!(BufReader::new(follower.0.stdout.take().unwrap()).read_line(&mut String::new()).unwrap() > 0);
     let seconds = begun.elapsed().as_secs_f64();
-    let status = std::fs::read_to_string(format!("/proc/{}/status", follower.0.id())).unwrap();
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
-    (seconds, peak.trim().trim_end_matches(" kB").parse::<f64>().unwrap() / 1024.0)
+    (seconds, peak_kib(follower.0.id()) as f64 / 1024.0)
 }
 
 /// The median, and the text for it with the lowest and the highest value.

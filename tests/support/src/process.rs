@@ -10,3 +10,9 @@ impl Drop for Process {
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
+
+/// The most memory that the process `pid` has had.
+pub fn peak_kib(pid: impl std::fmt::Display) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse().unwrap()
+}

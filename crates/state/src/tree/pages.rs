@@ -110,6 +110,8 @@ impl TreeSizes {
 struct Backing {
     log: Arc<dyn PageLog>,
     cache: Mutex<Cache>,
+    /// The pages that only outdated trees have read. Nothing else would remove them from `cache`.
+    outdated: Mutex<Cache>,
     /// The address after the last page appended, or zero before the first.
     end: AtomicU64,
     /// Large leaves that had to be read because their links do not describe them, by address.
@@ -124,6 +126,8 @@ pub(super) struct Pages {
     pub(super) sizes: TreeSizes,
     /// Whether changed rows of the Merkle tree go to the log at once: see [`Pages::write_early`].
     pub(super) writes_early: bool,
+    /// See [`super::Tree::mark_outdated`].
+    pub(super) is_outdated: bool,
     backing: Option<Arc<Backing>>,
     reader: Option<Arc<dyn PageReader>>,
 }
@@ -161,8 +165,9 @@ impl Pages {
     pub(super) fn new(log: Arc<dyn PageLog>, sizes: TreeSizes) -> Self {
         let cache = Mutex::new(Cache::new(sizes.cache_bytes - sizes.unsaved_bytes()));
         let (end, large_leaves) = Default::default();
-        let backing = Backing { log, cache, end, large_leaves, row_bytes: sizes.row_bytes };
-        Self { sizes, writes_early: false, backing: Some(Arc::new(backing)), reader: None }
+        let outdated = Mutex::new(Cache::new(sizes.cache_bytes / 8));
+        let backing = Backing { log, cache, outdated, end, large_leaves, row_bytes: sizes.row_bytes };
+        Self { sizes, backing: Some(Arc::new(backing)), ..Self::default() }
     }
 
     /// The address after the last page appended, or zero if this process has appended none.
@@ -280,8 +285,13 @@ impl Pages {
         if let Some(node) = backing.cache().get(place.address) {
             return Ok(node);
         }
+        let own = if self.is_outdated { &backing.outdated } else { &backing.cache };
+        let own = || own.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(node) = self.is_outdated.then(|| own().get(place.address)).flatten() {
+            return Ok(node);
+        }
         let node = self.read(link)?;
-        backing.cache().insert(place.address, node.clone(), Link::to(node.clone()).memory());
+        own().insert(place.address, node.clone(), Link::to(node.clone()).memory());
         Ok(node)
     }
 

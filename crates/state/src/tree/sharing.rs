@@ -5,6 +5,12 @@ use super::node::{Link, Node, Target};
 use std::sync::Arc;
 
 impl Tree {
+    /// Says that later versions exist. The pages that this one reads may be garbage, so they go to a cache of their
+    /// own, an eighth of the usual size.
+    pub fn mark_outdated(&mut self) {
+        self.pages.is_outdated = true;
+    }
+
     /// The memory that this tree keeps alive, without the nodes that it shares with `later`. The result may be too
     /// high, but not too low. The work is proportional to the result.
     pub fn memory_beside(&self, later: &Self) -> usize {

@@ -53,12 +53,8 @@ fn seventeen_steps_need_the_memory_of_one() {
     );
     std::fs::write(net.dir().join("echo.wasm"), wat::parse_str(module).unwrap()).unwrap();
     json(&net, 1, "contract deploy echo --wasm echo.wasm");
-    let status = format!("/proc/{}/status", net.json(&["testnet", "status"])["nodes"][0]["pid"]);
-    let peak_mib = || {
-        let status = std::fs::read_to_string(&status).unwrap();
-        status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap()
-            >> 10
-    };
+    let pid = net.json(&["testnet", "status"])["nodes"][0]["pid"].clone();
+    let peak_mib = || support::process::peak_kib(&pid) >> 10;
     json(&net, 1, "contract call echo 1");
     let after_one = peak_mib();
     has(&refusal(&net, 1, "contract call echo 17", 5), &["too many messages"]);

@@ -117,7 +117,8 @@ async fn list(context: &Context, consistency: &Consistency) -> Result {
     let origin = |name: &String| if *name == trust.genesis().app { "genesis" } else { "added" };
     let applications =
         names.iter().map(|name| Application { name: name.clone(), origin: origin(name) }).collect();
-    let document = APP_LIST.of(&Applications { height, applications, unproven: consistency.unproven() });
+    let unproven = crate::governance::note_source(context, consistency, height);
+    let document = APP_LIST.of(&Applications { height, applications, unproven });
     let rows: Vec<_> = names.iter().map(|name| vec![word(name), origin(name).to_owned()]).collect();
     context.output.table(&document, "applications", &["NAME", "ORIGIN"], &rows);
     Ok(())

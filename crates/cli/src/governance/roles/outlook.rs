@@ -88,8 +88,9 @@ impl Outlook {
             roles.insert(name, role);
         }
         let built_ins = rules::rules(settings.rules).unwrap_or_else(rules::newest).built_ins;
-        let applications = access.applications().await?;
-        let contracts = access.contracts().await?.into_iter().collect();
+        let (listed, _) = access.application_listing().await?;
+        let applications = listed.iter().map(|(name, _)| name.clone()).collect();
+        let contracts = listed.into_iter().filter_map(|(name, record)| Some((name, record?))).collect();
         let is_upgraded = steps.iter().any(|step| matches!(step, Step::UpgradeApplication(_)))
             && is_coord_upgraded(client, settings.height).await?;
         Ok(Self {

@@ -15,7 +15,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-const BUDGET_BYTES: usize = 128 << 20;
+/// The allocator needs about twice this, since the nodes of old states lie scattered among short-lived ones.
+const BUDGET_BYTES: usize = 48 << 20;
 /// What a state counts for apart from its nodes. This bounds the number of states.
 const STATE_BYTES: usize = 64 << 10;
 /// A hold ends by itself, since its gateway may crash.
@@ -122,11 +123,15 @@ impl Kept {
 
     /// The state after the block at `height`, if it is the newest or kept.
     pub(crate) fn get(&self, state: &SharedState, height: Seq) -> Option<KeptState> {
-        if let Some(entry) = lock(&self.table).states.get_mut(&height) {
-            entry.used = Instant::now();
-            return Some(entry.state.clone());
-        }
-        Some(state.read()).filter(|newest| newest.height() == height).map(|newest| newest.keep())
+        let newest =
+            Some(state.read()).filter(|newest| newest.height() == height).map(|newest| newest.keep());
+        let mut table = lock(&self.table);
+        let Some(entry) = table.states.get_mut(&height) else { return newest };
+        entry.used = Instant::now();
+        newest.or_else(|| {
+            entry.state.snapshot.tree.mark_outdated();
+            Some(entry.state.clone())
+        })
     }
 
     /// Frees all states, which would otherwise keep files open for as long as any call lasts.

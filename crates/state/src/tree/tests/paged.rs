@@ -205,6 +205,15 @@ fn unsaved_nodes_and_the_cache_stay_bounded() {
 }
 
 #[test]
+fn an_outdated_tree_leaves_the_cache_to_the_newest() {
+    let (log, tree, model) = filled(600, 100);
+    let mut tree = log.reopen(&tree.saved().unwrap(), TINY);
+    tree.mark_outdated();
+    assert!(model.keys().all(|key| tree.get(key).unwrap().is_some()));
+    assert_eq!(tree.pages.cached_bytes(), 0);
+}
+
+#[test]
 fn the_cache_evicts_even_if_all_its_pages_are_in_use() {
     let mut cache = cache::Cache::new(10_000);
     let size = |address: u64| usize::try_from(address * address).unwrap();

@@ -18,14 +18,18 @@ use quorate_crypto::public_key_to_text;
 use quorate_types::{ErrorCode, Pending, Seat, TransactionId};
 
 async fn membership(client: &Client, consistency: &Consistency) -> Result<Membership, ClientError> {
-    if !consistency.is_local() {
-        match async { client.access().since(client.current_height().await?).membership().await }.await {
-            // A private ledger proves nothing to a stranger, but its members are public.
-            Err(ClientError::MayNotRead(_)) => {}
-            known => return known,
-        }
+    if consistency.is_local() {
+        return client.access().membership().await;
     }
-    client.access().membership().await
+    match async { client.access().since(client.current_height().await?).membership().await }.await {
+        // A private ledger proves nothing to a stranger, but its members are public. A gateway that first refuses
+        // and then proves has chosen the block.
+        Err(denied @ ClientError::MayNotRead(_)) => {
+            let known = client.access().membership().await?;
+            if known.evidence == Evidence::Proof { Err(denied) } else { Ok(known) }
+        }
+        known => known,
+    }
 }
 
 pub(super) async fn run(context: &Context, consistency: &Consistency) -> Result {
