@@ -1,5 +1,6 @@
 """The questions, rows and signatures of `ReadPages`, as docs/reference/formats.md has them."""
 
+import struct
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Self
@@ -11,7 +12,7 @@ from layouts import digest, long, tag, u32, u64
 from ledger import Ledger
 
 # The first byte of each kind of question.
-LEAVES, CALL, ENTRIES = 1, 2, 3
+LEAVES, CALL, ENTRIES, CHANGES = 1, 2, 3, 4
 Row = tuple[bytes, bytes]
 
 
@@ -64,9 +65,31 @@ class Call:
         return bytes([CALL]) + self.nonce + self.sender + long(self.contract) + long(self.payload)
 
 
+@dataclass(frozen=True)
+class Changes:
+    """A question with one selector."""
+
+    first: int
+    skip: int
+    last: int
+    kinds: int
+    is_exact: bool
+    key: bytes
+
+    @classmethod
+    def of(cls, question: bytes) -> Self:
+        first, skip, last, count, kinds, is_exact = struct.unpack_from(">QIQIB?", question, 1)
+        assert count == 1
+        return cls(first, skip, last, kinds, is_exact, *fields_of(question[27:]))
+
+    def __bytes__(self) -> bytes:
+        fields = CHANGES, self.first, self.skip, self.last, 1, self.kinds, self.is_exact
+        return struct.pack(">BQIQIB?", *fields) + long(self.key)
+
+
 def changed(question: bytes, **fields: Any) -> bytes:
-    asked: Leaves | Call = Leaves.of(question) if question[0] == LEAVES else Call.of(question)
-    return bytes(replace(asked, **fields))
+    kinds: dict[int, Any] = {LEAVES: Leaves, CALL: Call, CHANGES: Changes}
+    return bytes(replace(kinds[question[0]].of(question), **fields))
 
 
 def of_pages(lie: Callable[[Passing], object]) -> Callable[[Passing], object]:

@@ -80,17 +80,32 @@ def test_a_watch_has_writes_deletions_and_expiries_in_order(call, ledger, other,
     assert watch.result(PATIENCE_S).value == changes
 
 
-def test_a_watch_survives_the_loss_of_its_gateway(call, ledger, other, name):
-    heights = [other.put(name, str(value)).committed().height for value in range(4)]
+def test_a_watch_that_starts_in_the_past_has_the_expiry_of_an_earlier_key(call, ledger, other, name):
+    start = other.put_for(name, "brief", 0.001).committed().height + 1
+    until(lambda: other.value(name) is None)
+    other.put(name, "back").committed()
+    assert call(ledger, "watch", name, start, 2).value == [[name, None], [name, "back"]]
+    assert call(ledger, "watch", name, start, 1, "proven").value == [[name, "back"]]
+
+
+@pytest.mark.parametrize(("guarantee", "method"), [("current", "ReadPages"), ("proven", "Subscribe")])
+def test_a_watch_survives_the_loss_of_its_gateway(call, ledger, other, name, guarantee, method):
+    values, sent = [f"value {index}" for index in range(4)], set()
+    heights = [other.put(name, value).committed().height for value in values[:2]]
 
     def fail(passing):
-        if passing.method == "Subscribe" and passing.answer.header.height == heights[2] and not gateways.down:
-            gateways.down.add(passing.gateway)
-            raise OutageError
+        if passing.method == method:
+            sent.update(value for value in values if value.encode() in passing.answer.SerializeToString())
+            if values[2] in sent and not gateways.down:
+                gateways.down.add(passing.gateway)
+                raise OutageError
 
     with Gateways(ledger, fail) as gateways:
-        answer = call(ledger, "watch", name, heights[0], 4, via=gateways.addresses)
-    assert answer.value == [[name, str(value)] for value in range(4)] and gateways.down
+        watch = call.start(ledger, "watch", name, heights[0], 4, guarantee, via=gateways.addresses)
+        until(lambda: values[1] in sent or watch.done())
+        for value in values[2:]:
+            other.put(name, value).committed()
+        assert watch.result(PATIENCE_S).value == [[name, value] for value in values] and gateways.down
 
 
 def test_a_watch_ends_once_its_gateways_serve_another_ledger(sdk, ledger, other, name):
@@ -99,27 +114,45 @@ def test_a_watch_ends_once_its_gateways_serve_another_ledger(sdk, ledger, other,
     def stray(passing):
         if is_replaced and passing.method == "GetStatus":
             passing.answer.ledger_id = bytes(32)
+        elif is_replaced and passing.method == "ReadPages":
+            # Signatures for another ledger do not verify.
+            for vote in passing.answer.pages[0].votes:
+                vote.signature = vote.signature[::-1]
 
     with Gateways(ledger, stray) as gateways, sdk.client(ledger, via=gateways.addresses) as client:
-        assert client("next", name, height, None).value == [height, "seen"]
+        assert client("next", name, height).value == [height, "seen"]
         # No connection breaks, as behind a load balancer.
         is_replaced = True
-        sdk.fails(client("next", name, height, None), "Q0303", "", "python: BlocksError")
+        sdk.fails(client("next", name, height), "Q0303", "", "python: BlocksError")
+
+
+def test_a_proven_watch_ends_once_its_silent_gateways_name_another_ledger(sdk, ledger, other, name):
+    height, methods = other.put(name, "seen").committed().height, set()
+
+    def stray(passing):
+        methods.add(passing.method)
+        if "Subscribe" in methods and passing.method == "GetStatus":
+            passing.answer.ledger_id = bytes(32)
+
+    with Gateways(ledger, stray) as gateways:
+        answer = sdk(ledger, "watch", name, height, 2, "proven", via=gateways.addresses)
+    sdk.fails(answer, "Q0303", "", "python: BlocksError")
 
 
 @sdks
-def test_twenty_watches_download_a_block_once(call, ledger, other, name, tmp_path):
+@pytest.mark.parametrize("guarantee", ["current", "proven"])
+def test_twenty_watches_download_a_block_once_and_only_if_proven(call, ledger, other, name, tmp_path, guarantee):
     keys, sizes, ready = [f"{name}{index:02}" for index in range(20)], [], tmp_path / "ready"
     height = other.execute([Put(key, "old") for key in keys]).committed().height
     with Gateways(ledger, lambda passing: sizes.append(passing.answer.ByteSize())) as gateways:
-        watches = call.start(ledger, "watches", keys, height, ready, via=gateways.addresses)
+        watches = call.start(ledger, "watches", keys, height, ready, guarantee, via=gateways.addresses)
         until(lambda: ready.exists() or watches.done())
         before = len(sizes)
         other.put("unrelated", bytes(100_000)).committed()
         other.execute([Put(key, key) for key in keys]).committed()
         assert watches.result(PATIENCE_S).value == keys
     # On a busy machine, the other gateways may race against the first.
-    assert 1 <= sum(size > 100_000 for size in sizes[before:]) <= 4
+    assert sum(size > 100_000 for size in sizes[before:]) in (range(1, 5) if guarantee == "proven" else [0])
 
 
 def test_a_waiter_writes_nothing_and_gets_the_lock_at_its_release(call, ledger, other, name, tmp_path):

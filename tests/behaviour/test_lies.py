@@ -40,7 +40,7 @@ ONLY = {
     "signed_entries": "proxy",
 }
 OWN_LISTS = ("roles", "clients", "operators", "proposals", "contracts")
-OF_PROXY = "committed failed superseded current watch list contract_keys signed_entries query"
+OF_PROXY = "committed failed superseded current watch proven_watch list contract_keys signed_entries query"
 
 
 @pytest.fixture(scope="module")
@@ -82,6 +82,7 @@ def calls(ledger, other):
         "later entries": ("entries", "log", 1),
         "by id": ("get", "ship/1", "proven"),
         "signed_entries": ("entries", "log", 0),
+        "proven_watch": ("watch", "ship/", first.height, 2, "proven"),
         "local list": ("list", "ship/", "local"),
         "local query": ("query", "counter", "x", "local"),
         **{guarantee: ("get", "ship/2", guarantee) for guarantee in ("current", "proven", "local")},
@@ -266,16 +267,20 @@ def test_each_field_is_proven_or_listed(trial):
     assert not missing, f"verify these fields, or list them in docs/concepts/security-model.md: {missing}"
 
 
-def forgeries(field, cover):
-    """Lies about this field in all answers."""
+def forgeries(fields, cover):
+    """Lies about these fields in all answers."""
     everywhere = ((method.name, path) for method in SERVICE.methods for path in paths(method.output_type))
-    return [Lie(method, path, "alter back", cover) for method, path in everywhere if name_of(path[-1]) == field]
+    return [
+        Lie(method, path, "alter back", cover) for method, path in everywhere if name_of(path[-1]) in fields.split()
+    ]
 
 
 FORGED = {
-    "Transaction.sender": ["block", "newest", "blocks", "watch", "history", "topic_history"],
+    "Transaction.sender": ["block", "newest", "blocks", "proven_watch"],
+    # If no member signs a history, blocks or receipts prove it.
+    "Page.rows Transaction.sender": ["history", "topic_history"],
     "ProvenLeaf.value": ["current", "proven", "entries", "topic_history", "history", "rights"],
-    "Page.rows": ["list", "contract_keys", "topics", "leases", "query", "signed_entries", *OWN_LISTS],
+    "Page.rows": ["list", "contract_keys", "topics", "leases", "query", "signed_entries", "watch", *OWN_LISTS],
     "Genesis.text": ["by id"],
     "Handover.next_members": ["proven"],
 }

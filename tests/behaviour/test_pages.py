@@ -1,4 +1,7 @@
-"""Lists and queries are pages that f + 1 members sign for one block. The last test takes the ledger's quorum away."""
+"""Lists, queries and watches are pages that f + 1 members sign for one block.
+
+The last test takes the ledger's quorum away.
+"""
 
 import json
 import threading
@@ -14,7 +17,7 @@ from forging import fit
 from gateway import OPTIONS, Gateways, OldNodeError, RefusedError, request_of
 from layouts import kv_key, tag, u64
 from ledger import PATIENCE_S, ROOT, settle
-from pages import CALL, Signers, change_rows, changed, of_pages
+from pages import CALL, CHANGES, Signers, change_rows, changed, of_pages
 from wire import SERVICE, message
 
 pytestmark = pytest.mark.parametrize("call", DRIVERS, indirect=True)
@@ -129,7 +132,9 @@ def test_two_members_can_sign_anything(call, ledger, signers):
     assert behind(call, ledger, lie, LIST).value == [["ship/1", "STOLEN"], SHIPS[1]]
 
 
-def test_each_kind_of_false_page_is_refused(call, ledger, signers):
+def test_each_kind_of_false_page_is_refused(call, ledger, signers, old_state):
+    watch = ("watch", "ship/", old_state.header.height + 1, 2)
+
     def rows(change):
         return lambda passing: change_rows(passing.answer, change)
 
@@ -197,6 +202,13 @@ def test_each_kind_of_false_page_is_refused(call, ledger, signers):
         "a changed entry": (ENTRIES, steal),
         "one signer of entries": (ENTRIES, signed_by(0)),
         "a topic that ends early": (("entries", "large", 0), end_early),
+        "a changed event": (watch, steal),
+        "a dropped event": (watch, rows(lambda true: true[1:])),
+        "reordered events": (watch, rows(lambda true: true[::-1])),
+        "events of other keys": (watch, answering(key=kv_key(b"ship/2"))),
+        "events of other blocks": (watch, answering(first=1)),
+        "events without expiries": (watch, answering(kinds=1)),
+        "one signer of events": (watch, signed_by(0)),
         "a double signer": (LIST, signed_by(0, 0)),
         "one signer as two members": (LIST, signed_by(0, 0, members=[0, 1])),
         "one signer as no member": (LIST, signed_by(0, 0, members=[0, 1 << 16])),
@@ -265,6 +277,13 @@ def test_a_gateway_that_is_behind_does_not_hide_a_lost_state(call, ledger):
         first_page_only(passing)
 
     assert behind(call, ledger, alter, LONG).error == "Q0511"
+
+
+def test_a_proven_watch_needs_no_pages(call, ledger, old_state):
+    def old(_):
+        raise OldNodeError
+
+    assert behind(call, ledger, old, ("watch", "ship/", old_state.header.height + 1, 2, "proven")).value == SHIPS
 
 
 def test_old_nodes_must_be_upgraded(call, ledger):
@@ -341,6 +360,9 @@ def test_one_forging_stale_or_silent_gateway_stops_no_call(call, ledger, signers
         if passing.method == "ReadPages":
             # Any member would have signed a page of that block.
             steal(passing)
+            if request_of(passing).questions[0][0] == CHANGES:
+                first_page_only(passing)
+                passing.answer.pages[0].Clear()
             signers.sign(passing, [0, 1], height=old_height)
         elif passing.method == "GetMark":
             mark(passing, old_height)
@@ -349,10 +371,11 @@ def test_one_forging_stale_or_silent_gateway_stops_no_call(call, ledger, signers
             passing.answer.asked_ms = request_of(passing).asked_ms
 
     expected = {LIST: SHIPS, QUERY: TWO, ENTRIES: [["LOADED", ledger.public("client")]]}
+    expected["watch", "ship/", old_height + 1, 2] = SHIPS
     if call.name == "proxy":
         expected |= {
             ("get", "ship/1", "current"): "LOADED",
-            ("watch", "ship/", old_height + 1, 2): SHIPS,
+            ("watch", "ship/", old_height + 1, 2, "proven"): SHIPS,
             ("put", name, "LOADED"): "committed",
             ("cas", "ship/1", "BOOKED", "LOADED"): "Q0412",
         }

@@ -61,7 +61,7 @@ def ask_the_primary_first(clients, ledger, node):
 
 
 def watched(client, sdk):
-    return client("next", sdk, 1, None).value[1]
+    return client("next", sdk, 1).value[1]
 
 
 def test_a_list_needs_no_earlier_write(sdk, clients):

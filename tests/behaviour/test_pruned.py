@@ -76,6 +76,11 @@ def test_one_archive_is_enough_for_a_whole_history(sdk, ledger):
         assert (values(answer.value), answer.value["cut"]) == (["last", "first"], False) and not answer.warnings
 
 
+def test_one_archive_is_enough_only_for_a_proven_watch(call, ledger):
+    assert call(ledger, "watch", "doc", 1, 2, "proven").value == [["doc", "first"], ["doc", "last"]]
+    assert call(ledger, "watch", "doc", 1, 2, timeout=10).error == "Q0509"
+
+
 def test_a_history_ends_while_the_archive_hangs(ledger, drivers, kept):
     with ExitStack() as stack, ThreadPoolExecutor() as pool:
         clients = {sdk: stack.enter_context(drivers(sdk).client(ledger, via=ledger.nodes[::-1])) for sdk in SDKS}
@@ -103,8 +108,9 @@ def test_the_word_of_one_gateway_does_not_end_a_history(sdk, ledger, dead_first)
 
 
 def test_removed_blocks_have_their_own_error(sdk, ledger, dead_first):
-    watched = sdk(ledger, "watch", "doc", 1, 1, via=dead_first)
-    sdk.fails(watched, "Q0509", "has removed block 1", "removed", "python: BlocksError")
+    for guarantee in ("current", "proven"):
+        watched = sdk(ledger, "watch", "doc", 1, 1, guarantee, via=dead_first)
+        sdk.fails(watched, "Q0509", "has removed block 1", "removed", "python: BlocksError")
     for words in (("block", 1), ("entries", "log", 0)):
         answer = sdk(ledger, *words, via=dead_first)
         sdk.fails(answer, "Q0509", "", "RemovedError", "rust: removed")
@@ -115,7 +121,7 @@ def test_removed_blocks_have_their_own_error(sdk, ledger, dead_first):
 
 
 def test_a_watch_starts_although_earlier_blocks_are_gone(sdk, ledger, dead_first, writes):
-    answer = sdk(ledger, "next", "doc", writes[1].height, 0, via=dead_first)
+    answer = sdk(ledger, "next", "doc", writes[1].height, via=dead_first)
     assert answer.value == [writes[1].height, "last"] and not answer.warnings
 
 
@@ -148,6 +154,7 @@ def test_commands_name_pruned_blocks(ledger, dead_first, writes):
         "block list --from-block 1",
         "block watch --from-block 1",
         "kv watch doc --from-block 2",
+        "kv watch doc --from-block 2 --consistency proven",
         "topic watch log --from 1",
         "topic read log",
         "topic read log --consistency proven",
@@ -160,17 +167,10 @@ def test_commands_name_pruned_blocks(ledger, dead_first, writes):
     assert heights[0] > 1 and heights == sorted(heights) and listed["more"] is False
 
 
-def test_the_command_to_watch_warns_only_if_a_key_may_have_expired_and_left_the_state(
-    ledger, other, dead_first, writes
-):
-    def watch():
-        done = ledger.attempt(*f"-o json kv watch --prefix worker/ --from-block {writes[1].height + 1} --once".split())
-        return json.loads(done.stdout)["may_miss_expiries"], done.stderr
-
-    other.put("worker/2", "up").committed()
-    assert watch() == (False, "")
-    other.put_for("worker/3", "up", 0.001).committed()
-    until(lambda: other.value("worker/3") is None)
+def test_the_command_to_watch_has_an_expiry_and_no_warning_although_blocks_are_gone(ledger, other, dead_first):
+    start = other.put_for("worker/2", "up", 0.001).committed().height + 1
+    until(lambda: other.value("worker/2") is None)
     other.put("other", "1").committed()
-    may_miss, warning = watch()
-    assert may_miss and "may miss the expiry" in warning
+    done = ledger.attempt(*f"-o json kv watch --prefix worker/ --from-block {start} --once".split())
+    event = json.loads(done.stdout)
+    assert (event["key"], event["event"], done.stderr) == ("worker/2", "expire", "")

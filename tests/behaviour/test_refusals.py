@@ -54,7 +54,8 @@ def marks(answer):
 def test_a_pruned_block_comes_with_the_first_kept_one(call, ledger, pruned, kept):
     with Gateways(ledger, alike=True) as gateways:
         gateways.reword = other_words
-        for words in (("block", pruned), ("blocks", pruned, 1), ("watch", "small", pruned, 1)):
+        watch = ("watch", "small", pruned, 1)
+        for words in (("block", pruned), ("blocks", pruned, 1), watch, (*watch, "proven")):
             answer = call(ledger, *words, via=gateways.addresses)
             assert (answer.error, answer.first_kept) == ("Q0509", kept), (words, answer)
         assert call(ledger, "entries", "cut", 0, via=gateways.addresses).error == "Q0509"

@@ -77,7 +77,7 @@ def test_the_inherited_entries_of_a_topic_have_proven_authors_too(sdk, ledger):
 
 def test_a_watch_works_from_the_opening_on_and_older_blocks_are_refused_with_the_reason(sdk, ledger, old, new):
     for start in (old.opening_height, old.opening_height + 1, new[0]):
-        assert sdk(ledger, "next", "doc", start, None).value == new
+        assert sdk(ledger, "next", "doc", start).value == new
     for height in (1, old.end_height):
         sdk.fails(sdk(ledger, "watch", "doc", height, 1), "Q0509", "reopening", "removed", "python: BlocksError")
         sdk.fails(sdk(ledger, "block", height), "Q0509", "reopening", "RemovedError", "rust: removed")

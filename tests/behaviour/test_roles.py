@@ -177,7 +177,10 @@ def test_a_narrow_reader_reads_its_range_and_is_told_what_else_it_may_not_read(s
         return sdk(ledger, *words, key=key)
 
     denied = [("list", ""), ("list", "secret"), ("entries", "secret", 0), ("block", 0), ("block", own.height)]
-    streams = [("blocks", 1, 1), ("watch", name, own.height, 1), ("history", name, 1)]
+    streams = [("blocks", 1, 1), ("watch", name, own.height, 1, "proven"), ("watch", "", own.height, 1)]
+    streams += [("watch", "secret", secret.height, 1)]
+    assert call("watch", name, secret.height, 1).value == [[name, "7"]]
+    assert call("history", name, 1).value == [["7", ledger.public(key)]]
     for guarantee in ("current", "proven", "local"):
         assert call("get", name, guarantee).value == "7"
         denied.append(("get", "secret", guarantee))
@@ -187,15 +190,17 @@ def test_a_narrow_reader_reads_its_range_and_is_told_what_else_it_may_not_read(s
     if sdk.name == "javascript":
         assert call("get", name, "ordered").value == "7" and len(call("headers", own.height).whole["headers"]) == 1
         sdk.fails(call("outcome", secret.txid.hex()), "Q0504", "", "denied")
-        denied += [("topic", "secret"), streams.pop()]
-        streams.append(("watch", name, None, 1))
+        denied += [("topic", "secret"), ("history", "secret", 1)]
+        streams.append(("watch", "secret", None, 1))
+    else:
+        streams.append(("history", "secret", 1))
     for words in denied:
         sdk.fails(call(*words), "Q0304", "roles lack the right to read", "ReadDeniedError")
     for words in streams:
         sdk.fails(call(*words), "Q0304", "roles lack the right to read", "python: BlocksError")
     for words in (("contract_keys", "tokens"), ("contract_get", "tokens", name)):
         sdk.fails(call(*words), "Q0304", 'of the application "tokens"', "ReadDeniedError")
-    sdk.fails(call("contract_watch", "tokens"), "Q0304", "role allow ROLE read --all-apps", "python: BlocksError")
+    sdk.fails(call("contract_watch", "tokens"), "Q0304", 'of the application "tokens"', "python: BlocksError")
 
 
 def test_a_write_without_the_right_fails_alone_and_a_lock_gives_up(sdk, ledger, register, name, tmp_path):

@@ -1,6 +1,7 @@
 //! Tests replicas that crash, fall behind, or have bad disks or clocks.
 
 mod activity;
+mod changes;
 pub(crate) mod clocks;
 mod disks;
 pub(crate) mod endurance;

@@ -8,6 +8,7 @@ mod one_format;
 pub(crate) mod released_clients;
 mod reopened;
 mod same_output;
+mod statements;
 mod stored_backups;
 mod stored_ledgers;
 mod upgrades;

@@ -226,6 +226,8 @@ test("proof files of every kind verify while all replicas are down", async () =>
     [(await ledger.submit(expired)).proof, /^Expired, and never executed/],
   ];
   await writeFile(net.path("receipt.json"), proofs[0][0].toFile());
+  await net.run("kv", "list", "invoice/17", "--receipt", "list.json");
+  await net.run("history", "invoice/17", "--receipt", "history.json");
   for (const node of ["0", "1", "2", "3"]) await net.run("testnet", "kill", node);
   await page.goto(`${served.origin}/#/`);
   await page.reload();
@@ -243,6 +245,27 @@ test("proof files of every kind verify while all replicas are down", async () =>
     await shows(page, "h1", title);
     await shows(page, ".tag.verified", "checks passed");
   }
+});
+
+test("a members' statement shows its range, rows and signers, and is called no Merkle proof", async () => {
+  for (const [given, title, row] of [
+    ["list.json", /^Members state that this range had 1 key as of block/, /invoice\/17100block/],
+    ["history.json", /^Members state that the key had 1 change as of block/, /put in block \d+100qpk1/],
+  ]) {
+    await choose(net.path(given));
+    await shows(page, "h1", title);
+    await shows(
+      page,
+      ".verdict",
+      /node\d, node\d.* and node\d signed this. It is the members’ statement, not a Merkle proof/,
+    );
+    await shows(page, ".fields", /(Prefix|Key)invoice\/1.*As of block.*Time.*UTC/);
+    await shows(page, ".rows", row);
+  }
+  const statement = JSON.parse(await net.read("list.json"));
+  statement.answers[0].pages[0].rows = "";
+  await choose(file("short.json", JSON.stringify(statement)));
+  await shows(page, "[role=alert]", /short.json proves nothing/);
 });
 
 test("a damaged, foreign or huge file gets a quick message that names the cause", async (t) => {

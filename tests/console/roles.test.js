@@ -98,7 +98,7 @@ test("a narrow key sees its own data, and is told what it may not read", async (
     ["data", ".hint", "may not read the keys"],
     ["data/keys?prefix=acme/", ".keys", "acme/price"],
     ["key/acme/price", ".card:has(.verified) .whole", "7"],
-    ["key/acme/price", ".hint", "may not read the history"],
+    ["key/acme/price", ".card:has(.writes)", /put7.*This is the whole history/],
     ["key/globex/price", ".hint", /may not read this value.*globex\/price/],
     [`transaction/${own.txid}`, "h1", "Committed in block"],
     [`transaction/${foreign.txid}`, ".hint", "may not read this transaction"],

@@ -512,12 +512,20 @@ pub struct PagesRequest {
     pub at_least: u64,
     /// To go on with a list: the `height` of its first answer. Members keep that state for up to 10
     /// minutes, for 2 between two requests, and for less if such states need too much memory. After
-    /// that, the call fails with the reason `STATE_GONE`.
+    /// that, the call fails with the reason `STATE_GONE`. Changes need no state, so any kept block can
+    /// be their anchor.
     #[prost(uint64, optional, tag = "3")]
     pub anchor: ::core::option::Option<u64>,
     /// Asks for this node's word alone, without signatures. That needs no other member.
     #[prost(bool, tag = "4")]
     pub local: bool,
+    /// For changes without an `anchor`: the node waits this long, but at most 2 s, for a block with a
+    /// selected row. Then it answers up to its newest certified block.
+    #[prost(uint32, tag = "5")]
+    pub wait_ms: u32,
+    /// Asks for the signatures of a whole quorum, which a saved statement needs.
+    #[prost(bool, tag = "6")]
+    pub for_file: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Pages {
@@ -547,7 +555,7 @@ pub struct Pages {
 pub struct Page {
     #[prost(bytes = "vec", tag = "1")]
     pub rows: ::prost::alloc::vec::Vec<u8>,
-    /// The state key with which the list goes on, even if this page has no rows. Empty at its end.
+    /// Where the list goes on, even if this page has no rows. Empty at its end.
     #[prost(bytes = "vec", tag = "2")]
     pub next: ::prost::alloc::vec::Vec<u8>,
     /// Signatures of f + 1 members with their transport keys, in ascending order of the members.
@@ -609,7 +617,7 @@ pub mod read_list_request {
         /// `value` is the lease, encoded as docs/reference/formats.md describes.
         #[prost(message, tag = "3")]
         Leases(super::read_local_request::KvScan),
-        /// Each page of this list comes from the newest state.
+        /// Until 0.6: only SDKs of release 0.4 ask for this. Each page comes from the newest state.
         #[prost(message, tag = "4")]
         Expiring(ExpiringSince),
         #[prost(message, tag = "7")]

@@ -42,6 +42,18 @@ pub(crate) async fn application(client: &Client, named: Option<String>) -> Resul
     .fix("list the applications: quorate app list"))
 }
 
+/// Fails if members do not keep the changes of the keys of `app`.
+pub(crate) fn has_past(app: &str) -> Result {
+    if app == APP || quorate_types::state::keeps_writes(app) {
+        return Ok(());
+    }
+    Err(Failure::input(
+        format!("members keep no changes of the keys of {}", word(app)),
+        "it is built in, and has its own interface",
+    )
+    .fix("for coord, use a client of etcd, such as: etcdctl watch KEY"))
+}
+
 /// Fails if `name` is empty. `what` is the noun to use in the error message, such as "key".
 pub(crate) fn named(what: &str, name: &[u8]) -> Result {
     if !name.is_empty() {

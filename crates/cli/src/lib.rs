@@ -68,6 +68,7 @@ mod key_files;
 mod key_names;
 mod ledger_files;
 mod lookalikes;
+mod moment;
 mod names;
 mod options;
 mod outcome;

@@ -9,6 +9,7 @@ pub(crate) use listing::Listing;
 use crate::context::Context;
 use crate::escape::shell_word;
 use crate::failure::{Failure, Result};
+use crate::safe_files;
 use crate::schema::{ALL_UNPROVEN, Unproven};
 use clap::Args;
 use clap::builder::PossibleValue;
@@ -17,6 +18,7 @@ use quorate_client::{Access, Client, ClientError, ErrorCode, Pager};
 use serde::Serialize;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
 use utoipa::ToSchema;
 
 #[derive(Clone, Debug, Args)]
@@ -65,6 +67,17 @@ impl Consistency {
         self.is_local().then_some(ALL_UNPROVEN)
     }
 
+    /// Fails if a `receipt` is wanted that this level cannot give.
+    pub(crate) fn allows(&self, receipt: Option<&Path>) -> Result {
+        if receipt.is_none() || !self.is_local() {
+            return Ok(());
+        }
+        Err(Failure::new(ErrorCode::Usage)
+            .what("--receipt needs the members' signatures")
+            .why("a local read has none")
+            .fix("leave out --consistency local"))
+    }
+
     /// The failure of a read at this level.
     pub(crate) fn failure(&self, error: ClientError) -> Failure {
         if self.is_local() { error.into() } else { or_local(error.into()) }
@@ -84,6 +97,9 @@ pub(crate) struct Part {
     /// List at most this many entries; without this option, all are listed
     #[arg(long)]
     limit: Option<u32>,
+    /// Let a quorum of members sign the list, and write it to this file; `receipt verify` checks it
+    #[arg(long, value_name = "FILE")]
+    receipt: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) consistency: Consistency,
 }
@@ -96,6 +112,8 @@ pub(crate) struct Pages<T> {
     first: Option<Vec<T>>,
     /// The name of the last entry that [`Pages::next`] has returned.
     last: Option<Vec<u8>>,
+    /// Where to save the list once it has ended.
+    receipt: Option<PathBuf>,
 }
 
 impl<T> Pages<T> {
@@ -103,7 +121,7 @@ impl<T> Pages<T> {
     pub(crate) async fn begin(
         context: &Context,
         mut pager: Pager<T>,
-        Part { after, at, limit, consistency }: Part,
+        Part { after, at, limit, receipt, consistency }: Part,
         name: fn(&T) -> &[u8],
     ) -> Result<(Self, Source)> {
         if let Some(after) = after {
@@ -112,8 +130,11 @@ impl<T> Pages<T> {
         if let Some(height) = at {
             pager = pager.at(height);
         }
+        consistency.allows(receipt.as_deref())?;
         if consistency.is_local() {
             pager = pager.local();
+        } else if receipt.is_some() {
+            pager = pager.for_file();
         }
         // To a pager, 0 means no limit.
         pager = pager.limit(limit.map_or(0, |limit| limit.max(1)));
@@ -131,7 +152,7 @@ impl<T> Pages<T> {
             }
         };
         let first = Some(first.filter(|_| limit != Some(0)).unwrap_or_default());
-        Ok((Self { pager, name, first, last: None }, source))
+        Ok((Self { pager, name, first, last: None, receipt }, source))
     }
 
     /// The next page; `None` after the last one. An empty list has one empty page, so that it gets its headings.
@@ -142,6 +163,10 @@ impl<T> Pages<T> {
         };
         if let Some(last) = page.as_deref().and_then(<[T]>::last) {
             self.last = Some((self.name)(last).to_vec());
+        }
+        if let Some(path) = self.receipt.take_if(|_| page.is_none()) {
+            let statement = self.pager.statement().await?;
+            safe_files::write(&path, statement.to_json()).map_err(|error| Failure::io(&path, &error))?;
         }
         Ok(page)
     }

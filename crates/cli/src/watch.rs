@@ -1,4 +1,4 @@
-//! Follows the ledger, for `kv watch`, `topic watch`, `contract watch` and `block watch`.
+//! Follows the ledger, for the commands `watch` of `kv`, `app`, `topic`, `contract` and `block`.
 
 mod command;
 mod cursor;
@@ -7,13 +7,12 @@ mod feed;
 mod gap;
 mod source;
 
-use crate::context::Context;
 use crate::failure::{Failure, Result};
-use crate::key_names::KeyNames;
 use clap::Args;
+use clap::builder::PossibleValue;
 pub(crate) use event::{Event, Place};
 pub(crate) use feed::{EventId, Feed};
-use quorate_client::{Client, PublicKey, VerifiedBlock};
+use quorate_client::{Client, PublicKey, Selector, VerifiedBlock};
 use quorate_types::ErrorCode;
 pub(crate) use source::{Outage, is_replaced};
 use std::path::PathBuf;
@@ -52,6 +51,32 @@ pub(crate) struct Watch {
     command: Vec<String>,
 }
 
+#[derive(Clone, Debug, Args)]
+#[group(skip)]
+pub(crate) struct Source {
+    /// Where the events come from
+    ///
+    /// `agreed`: f + 1 members sign them.
+    ///
+    /// `proven`: whole blocks, which one replica proves. That works with an archive, and with nodes of release 0.4. It
+    /// needs the right to read everything, and shows no expiries.
+    #[arg(long, value_parser = [PossibleValue::new("agreed").alias("current"), PossibleValue::new("proven")],
+        default_value = "agreed")]
+    consistency: String,
+}
+
+impl Source {
+    pub(crate) fn is_proven(&self) -> bool {
+        self.consistency == "proven"
+    }
+
+    /// Opens a watch at the position of `feed`.
+    pub(crate) fn open(&self, client: &Client, selector: Selector, feed: &Feed<'_>) -> quorate_client::Watch {
+        let watch = client.watch(selector, feed.height());
+        if self.is_proven() { watch.proven() } else { watch }
+    }
+}
+
 impl Watch {
     /// The name of the `thing` to watch. If none is `given` before `--`, a single word after it is the
     /// name, which may then begin with a hyphen.
@@ -69,31 +94,4 @@ impl Watch {
 /// The clients that sent the transactions of a block.
 pub(crate) fn senders(block: &VerifiedBlock) -> impl Iterator<Item = PublicKey> {
     block.transactions.iter().map(|(_, signed, _)| signed.transaction.sender)
-}
-
-/// Follows the ledger block by block. `of` finds the items of a block, and `event` describes each, given
-/// its place and the names of the block's senders. For `subject`, see [`Feed::open`]. With `--once`,
-/// returns after the first item. Without it, runs until an error occurs.
-pub(crate) async fn blocks<T>(
-    context: &Context,
-    client: &Client,
-    (watch, subject): (&Watch, String),
-    of: impl Fn(&VerifiedBlock) -> Vec<T>,
-    event: impl Fn(&VerifiedBlock, T, Place, &KeyNames) -> Event,
-) -> Result {
-    let mut feed = Feed::open(context, client, watch, subject).await?;
-    let mut blocks = client.blocks(feed.height());
-    let mut names = KeyNames::default();
-    loop {
-        let block = feed.wait(async || blocks.next().await).await?;
-        let found = of(&block);
-        if !found.is_empty() && context.output.shows_names() {
-            names.add(client, senders(&block)).await;
-        }
-        let events =
-            (0..).zip(found).map(|(number, item)| event(&block, item, Place::Number(number), &names));
-        if !feed.deliver(block.header.height.get(), events.collect()).await? {
-            return Ok(());
-        }
-    }
 }

@@ -8,6 +8,7 @@ mod expired;
 mod lies;
 mod slow;
 mod sql;
+mod watches;
 mod writer;
 
 use axum::body::{Body, Bytes};

@@ -34,7 +34,7 @@ use crate::failures::{Failures, GatewayError};
 use crate::gateways::{Credentials, Pool};
 use crate::lease::Lines;
 use crate::link::NO_ANSWER;
-use crate::read::{Followers, ReadBatcher};
+use crate::read::{Followers, Groups, ReadBatcher, WatchFreshness};
 use crate::session::Session;
 use crate::signing::QueuedKey;
 use crate::submit::Submitter;
@@ -71,6 +71,8 @@ pub struct Client {
     window_answer: Arc<tokio::sync::Mutex<Option<blocked::Answer>>>,
     current_reads: Arc<ReadBatcher>,
     followers: Arc<Followers>,
+    pub(crate) watch_groups: Arc<Groups>,
+    pub(crate) freshness: Arc<WatchFreshness>,
     known_readers: Arc<readers::KnownReaders>,
     pub(crate) lock_lines: Arc<Lines>,
     /// See [`Client::fenced`].
@@ -105,6 +107,8 @@ impl Client {
             window_answer: Arc::default(),
             current_reads: Arc::new(ReadBatcher::new(pool.clone())),
             followers: Followers::new(pool.clone()),
+            watch_groups: Arc::default(),
+            freshness: Arc::default(),
             known_readers: Arc::default(),
             lock_lines: Arc::default(),
             guards: Arc::default(),
@@ -132,6 +136,11 @@ impl Client {
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { timeout, read_timeout: Some(timeout), ..self.clone() }
+    }
+
+    /// A clone for a stream, which may wait for any time.
+    pub(crate) fn without_read_timeout(&self) -> Self {
+        Self { read_timeout: None, timeout: self.pool.patience, ..self.clone() }
     }
 
     /// When a call that begins now must end.

@@ -199,7 +199,9 @@ pub enum ClientError {
     #[error("{}", not_current(*.0))]
     NotCurrent(usize),
     /// Too few members have confirmed a list or a query in time. The consistency `local` needs only one gateway.
-    #[error("too few members have confirmed the answer: {0}; to take one gateway's word, ask for `local`")]
+    #[error(
+        "too few members have confirmed the answer: {0}; to do with one gateway, ask for `local`, or in a watch for `proven`"
+    )]
     NotAgreed(Failures),
     /// The members no longer keep the state in which a list began. Begin the list again.
     #[error("{0}")]

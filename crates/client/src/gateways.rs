@@ -25,7 +25,7 @@ pub(crate) use connector::Dialer;
 pub(crate) use follower::{Follower, Known};
 pub(crate) use gateway::{Gateway, Limit, needs_token};
 pub(crate) use handshake::{HANDSHAKE_TIMEOUT, Handshake};
-pub(crate) use hedging::straggler_wait;
+pub(crate) use hedging::{HedgeDelay, straggler_wait};
 pub(crate) use meter::Meter;
 pub(crate) use pool::{Pool, READ_TIMEOUT};
 pub(crate) use quorate_system::wall_ms;

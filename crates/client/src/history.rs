@@ -2,10 +2,13 @@
 //! author and time.
 
 mod keys;
+mod past;
 mod predecessor;
+mod statements;
 mod topics;
 
 pub use keys::KeyHistory;
+pub use statements::Moment;
 pub use topics::TopicHistory;
 
 use crate::client::Client;
@@ -45,7 +48,7 @@ impl fmt::Display for WriteKind {
     }
 }
 
-/// One change to a key or a topic. A certified block proves that the change happened.
+/// One change to a key or a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PastWrite {
@@ -70,11 +73,16 @@ pub struct PastWrite {
     pub entry: Option<u64>,
     /// Whether the key was absent before this transaction. Any older writes belong to a key of the same
     /// name that was deleted or has expired. Stop here unless you need those: the search for them may read
-    /// back to block 1. False for an expiry, and for topics.
+    /// back to block 1. False for an expiry, and for topics and the keys of contracts.
     pub created: bool,
 }
 
 impl Client {
+    /// Returns the writes to a key of `kv`, of a contract or of a custom application, newest first.
+    pub fn app_history(&self, app: &str, key: impl Into<Vec<u8>>) -> KeyHistory {
+        KeyHistory::new(self.clone(), app.to_owned(), key.into())
+    }
+
     /// Reads `key` with a linearizable read. If no quorum answers, falls
     /// back to one gateway's latest state. That state is proven too, but may be stale.
     async fn read_newest(&self, key: StateKey<'_>) -> Result<ProvenRead, ClientError> {

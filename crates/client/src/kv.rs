@@ -4,8 +4,9 @@
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::history::{KeyHistory, TopicHistory};
-use crate::read::{Changes, Guarantee, KeyValue, Listing, Pager, ProvenEntries, TopicEntry, Wanted};
+use crate::read::{Changes, Guarantee, KeyValue, Listing, Pager, ProvenEntries, TopicEntry, Wanted, Watch};
 use crate::submit::Outcome;
+use quorate_proof::changes::Selector;
 use quorate_types::{Operation, Operations, StateKey, TopicLeaf};
 use std::time::Duration;
 
@@ -86,10 +87,9 @@ impl Kv<'_> {
     ///
     /// The expiry of a key also counts as a change. In that case the value is `None`, and
     /// [`crate::Change::is_expiry`] is true. The stream reports the expiry at the first block whose
-    /// state lacks the key. A stream that starts at a past block may miss the expiry of a key that
-    /// was set long before that block. [`Changes::expiry_gap`] tells whether this one may.
+    /// state lacks the key. The client needs only the right to read `prefix`.
     pub fn watch(&self, prefix: impl Into<Vec<u8>>, from: u64) -> Changes {
-        self.client.changes(prefix.into(), from)
+        self.client.watch(Selector::prefix(StateKey::Kv(&prefix.into())), from).into()
     }
 
     /// Returns the writes to `key`, newest first, each with its author and time.
@@ -104,11 +104,11 @@ impl Kv<'_> {
     /// # }
     /// ```
     ///
-    /// The client reads all blocks between two writes. Finding a write that is a million blocks old
-    /// therefore downloads a million blocks. The search goes on past the write that has
+    /// Members read all blocks between two writes, so a write that is a million blocks old takes long to
+    /// find. The search goes on past the write that has
     /// [created](crate::PastWrite::created) the key.
     pub fn history(&self, key: impl Into<Vec<u8>>) -> KeyHistory {
-        KeyHistory::new(self.client.clone(), key.into())
+        self.client.app_history(quorate_types::operation::APP, key)
     }
 
     /// Sets a key.
@@ -258,10 +258,14 @@ impl Topic<'_> {
         self.read_from(0).await
     }
 
-    /// Returns the entries, newest first, each with its author and time. Each entry is proven by
-    /// its transaction's receipt, so reading the history costs one request for each transaction.
+    /// Returns the entries, newest first, each with its author and time.
     pub fn history(&self) -> TopicHistory {
         TopicHistory::new(self.client.clone(), self.name.clone())
+    }
+
+    /// Streams the entries that the blocks from the height `from` on append, as [`crate::Event::Appended`].
+    pub fn watch(&self, from: u64) -> Watch {
+        self.client.watch(Selector::key(StateKey::Topic(&self.name)), from)
     }
 
     /// Reads the entries starting at `index`.

@@ -118,13 +118,14 @@ pub use client::{
 };
 pub use error::{ClientError, Error};
 pub use failures::{Failures, GatewayError};
-pub use history::{KeyHistory, PastWrite, TopicHistory, WriteKind};
+pub use history::{KeyHistory, Moment, PastWrite, TopicHistory, WriteKind};
 pub use kv::{Kv, Topic};
 pub use lease::{Candidate, HeldLease, LeaseError, LeaseGuard};
 pub use link::LinkFault;
 pub use read::{
-    AppEntry, AppKeys, Appended, BlockChanges, Blocks, Call, Calls, Change, Changes, ExpiryGap, Freshness,
+    AppEntry, AppKeys, Appended, BlockChanges, BlockRows, Blocks, Call, Calls, Change, Changes, Freshness,
     Guarantee, KeyValue, Listing, LocalRead, Pager, ProvenEntries, ProvenRead, TopicEntry, VerifiedBlock,
+    Watch,
 };
 pub use session::{PendingFile, Session, SessionError};
 pub use submit::{Denial, NotCommitted, Outcome, ProvenOutcome};
@@ -138,7 +139,9 @@ pub use quorate_crypto::{
     transaction_id,
 };
 pub use quorate_custody::{ExternalSigner, Reference, SignError, SignFault, SigningKey};
+pub use quorate_proof::changes::{By, Event, Row, Selector};
 pub use quorate_proof::genesis_file::{self, GenesisFileError};
+pub use quorate_proof::statement::{Stated, StatedRow, Statement, StatementError, VerifiedStatement};
 pub use quorate_proof::{
     CertificateError, Expiry, ExpiryError, HandoverError, KeyProof, KeyRights, ProvenLeaf, ProvenState,
     Receipt, ReceiptError, StateError, StateProof, TrustError, TrustFileError, TrustRoot, VerifiedExpiry,

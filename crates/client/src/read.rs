@@ -1,4 +1,4 @@
-//! The ways to read the ledger: local reads, proven reads, linearizable reads and block streams.
+//! The ways to read the ledger: local reads, proven reads, linearizable reads, watches and block streams.
 
 mod authors;
 mod block;
@@ -6,8 +6,6 @@ mod blocks;
 mod calls;
 mod certified;
 mod changes;
-mod expiries;
-mod expiring;
 mod expiry;
 mod feed;
 mod following;
@@ -17,10 +15,10 @@ mod pager;
 mod pages;
 mod proven;
 mod proven_entries;
-mod resume;
 mod scan;
 mod sources;
 mod topic;
+mod watch;
 
 pub(crate) use authors::{Authored, Authors};
 pub use block::{Appended, Change, VerifiedBlock};
@@ -38,9 +36,10 @@ pub use proven::{Freshness, Guarantee, LocalRead, ProvenRead};
 pub(crate) use proven::{read_keys, read_local};
 pub use proven_entries::ProvenEntries;
 pub(crate) use proven_entries::Wanted;
-pub use resume::ExpiryGap;
 pub(crate) use sources::Lack;
 pub use topic::TopicEntry;
+pub use watch::{BlockRows, Watch};
+pub(crate) use watch::{Freshness as WatchFreshness, Groups};
 
 #[cfg(test)]
 pub(crate) use blocks::tests::{pair_root, trust_root};

@@ -181,14 +181,16 @@ async fn a14_a_narrow_reader_reads_its_range_and_learns_which_right_it_lacks() {
     let foreign = partners.clients["globex"].topic(NEWS).append("1").await.unwrap().committed().unwrap();
     assert_eq!(acme.topic(NEWS).read().await.unwrap().len(), 1);
     assert!(is_forbidden(acme.outcome(foreign.verified.id, LONG).await));
-    assert!(is_forbidden(acme.topic(NEWS).history().next().await));
+    assert_eq!(acme.topic(NEWS).history().next().await.unwrap().unwrap().value.unwrap(), b"1");
     assert!(is_forbidden(kv.list("").await));
     assert!(is_forbidden(acme.topic("globex/log").read().await));
     assert!(is_forbidden(acme.block(height).await));
-    assert!(is_forbidden(kv.watch("acme/", height).next().await));
-    assert!(is_forbidden(kv.history("acme/price").next().await));
-    assert_eq!(auditor.kv().watch("acme/", height).next().await.unwrap().0, height);
-    assert_eq!(auditor.kv().history("acme/price").next().await.unwrap().unwrap().height, height);
+    assert!(is_forbidden(kv.watch("acme", height).next().await));
+    assert!(is_forbidden(kv.history("globex/price").next().await));
+    for reader in [acme, auditor] {
+        assert_eq!(reader.kv().watch("acme/", height).next().await.unwrap().0, height);
+        assert_eq!(reader.kv().history("acme/price").next().await.unwrap().unwrap().height, height);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,6 +1,7 @@
 //! Executed blocks with their results.
 
 use crate::roles::RoleIndex;
+use crate::trace::Writes;
 use quorate_crypto::{HashedBatch, MerklePath, MerkleTree};
 use quorate_state::tree::Changes;
 use quorate_types::{
@@ -46,6 +47,8 @@ pub struct ExecutedBlock {
     pub panics: Vec<ApplicationPanic>,
     /// The largest leaf that the block has written, if it exceeds [`SAFE_LEAF_BYTES`].
     pub oversized_leaf: Option<OversizedLeaf>,
+    /// What each committed transaction of a contract or a custom application has written, with its place in the block.
+    pub writes: Vec<(u32, Writes)>,
     /// The calls of contracts, in order.
     pub contract_calls: Vec<ContractCall>,
     /// What each transaction in [`SealedBlock::consumed`] cost, in about microseconds (C6). Replicas count

@@ -16,12 +16,13 @@ use crate::program::Chosen;
 use crate::registry::{is_registered, remove_ended_keys};
 use crate::sessions::{Sessions, check_validity};
 use crate::state::State;
-use crate::trace::Trace;
+use crate::trace::{Trace, Writes};
 use crate::versions::ActiveRules;
 use quorate_state::Tails;
 use quorate_state::tree::Changes;
 use quorate_types::contracts::{Pruning, part_in};
 use quorate_types::roles;
+use quorate_types::state::keeps_writes;
 use quorate_types::{
     FailReason, LedgerTime, OperationOutput, Seq, SignedTransaction, Transaction, TransactionId,
     TransactionNonce, TransactionResult, VoidReason, governance, operation,
@@ -44,6 +45,7 @@ pub(crate) struct BlockEffects {
     /// whether its key existed, but these puts do not know that yet. Their outputs in `results`
     /// provisionally say that it did not. `Machine` corrects the outputs when it applies the block.
     pub(crate) blind_puts: BlindPuts,
+    pub(crate) writes: Vec<(u32, Writes)>,
     pub(crate) panics: Vec<ApplicationPanic>,
     pub(crate) contract_calls: Vec<ContractCall>,
     /// What each transaction in `consumed` cost.
@@ -73,6 +75,8 @@ pub(crate) struct BlockExecution<'a> {
     budgets: Budgets<'a>,
     allows_blind_puts: bool,
     blind_puts: BlindPuts,
+    /// See [`crate::ExecutedBlock::writes`].
+    writes: Vec<(u32, Writes)>,
     panics: Vec<ApplicationPanic>,
     /// `None` if the rules have no contracts.
     reserves: Option<Reserves<'a>>,
@@ -119,6 +123,7 @@ impl<'a> BlockExecution<'a> {
             // would keep them waiting. So allow blind puts only if the pages are probably cached.
             allows_blind_puts: before.tree.is_probably_cached(),
             blind_puts: BlindPuts::default(),
+            writes: Vec::new(),
             panics: Vec::new(),
             reserves: active.ledger.contracts.map(|rules| Reserves::new(before.leaves(), rules, time)),
             contract_calls: Vec::new(),
@@ -231,7 +236,7 @@ impl<'a> BlockExecution<'a> {
             self.blind_puts.add(self.results.len(), namespace.blind_puts.take().unwrap_or_default());
         }
         let written = (namespace.put_cost, namespace.into_changes());
-        self.conclude(execution, written)
+        self.conclude(&transaction.app, execution, written)
     }
 
     /// W4: like [`Self::run`], for a name that no application of this program has.
@@ -258,22 +263,26 @@ impl<'a> BlockExecution<'a> {
         self.state.meter.burn(fuel);
         self.contract_calls.push(ContractCall { index: context.index, fuel });
         let written = (namespace.put_cost, namespace.into_changes());
-        self.conclude(execution, written)
+        self.conclude(name, execution, written)
     }
 
     /// Counts the output of an application, and keeps its changes if it has committed.
-    fn conclude(&mut self, execution: Execution, (put_cost, changes): (usize, Layer)) -> (Execution, usize) {
+    fn conclude(
+        &mut self,
+        app: &str,
+        execution: Execution,
+        (put_cost, changes): (usize, Layer),
+    ) -> (Execution, usize) {
         let (Execution::Committed { output } | Execution::Failed { output, .. }) = &execution;
         self.output_left = self.output_left.saturating_sub(output.len());
         if matches!(execution, Execution::Failed { .. }) {
             return (execution, 0);
         }
         changes.sizes().for_each(|bytes| self.state.meter.change(bytes));
+        let index = u32::try_from(self.results.len()).unwrap_or(u32::MAX);
         match &mut self.trace {
-            Some(trace) => {
-                let index = u32::try_from(self.results.len()).unwrap_or(u32::MAX);
-                trace.writes.push((index, self.state.merge_traced(changes)));
-            }
+            Some(trace) => trace.writes.push((index, self.state.merge_traced(changes))),
+            None if keeps_writes(app) => self.writes.push((index, self.state.merge_traced(changes))),
             None => self.state.merge(changes),
         }
         (execution, put_cost)
@@ -312,7 +321,7 @@ impl<'a> BlockExecution<'a> {
             reserves.write_to(&mut self.state);
         }
         let (changes, tails) = self.state.into_changes()?;
-        let Self { results, consumed, blind_puts, panics, contract_calls, costs, .. } = self;
+        let Self { results, consumed, blind_puts, writes, panics, contract_calls, costs, .. } = self;
         Ok(BlockEffects {
             results,
             consumed,
@@ -320,6 +329,7 @@ impl<'a> BlockExecution<'a> {
             tails,
             sweeps,
             blind_puts,
+            writes,
             panics,
             contract_calls,
             costs,

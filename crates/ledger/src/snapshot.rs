@@ -2,7 +2,7 @@
 
 use quorate_state::tree::{Leaf, Tree};
 use quorate_types::operation::StoredValue;
-use quorate_types::state::{KV_ENTRY, KV_LEASE, split_namespace};
+use quorate_types::state::{KV_ENTRY, KV_EXPIRY, KV_LEASE, split_namespace};
 use quorate_types::{Lease, LedgerTime, Seq, StateKey, TopicLeaf, limits, operation};
 use std::io;
 use std::sync::Arc;
@@ -161,6 +161,28 @@ impl Snapshot {
             _ => Some(wanted()?),
         };
         Ok((found.outline.length, leaf))
+    }
+
+    /// For each record of an expiry: its key and the exact time, if the key is still to expire. A key may come twice.
+    pub fn expiring(&self) -> impl Iterator<Item = io::Result<Option<(Vec<u8>, LedgerTime)>>> {
+        let records = StateKey::Of(operation::APP, &[KV_EXPIRY]).to_bytes();
+        self.tree.keys(&records, &[]).map(move |record| {
+            let Some(key) = record?.get(records.len() + size_of::<u64>()..).map(<[u8]>::to_vec) else {
+                return Ok(None);
+            };
+            let found = self.tree.glimpse(&StateKey::Kv(&key).to_bytes())?;
+            let stored = found.and_then(|found| crate::apps::kv::without_value(&found.outline, self.time));
+            Ok(stored.and_then(|stored| Some((key, stored.expires?))))
+        })
+    }
+
+    /// Whether any key may ever have been due to expire after `time`. Each lifetime leaves a record that is due no
+    /// sooner than the key. The ledger removes the records in order, and keeps the last removed one as its cursor.
+    pub fn has_expiry_after(&self, time: LedgerTime) -> io::Result<bool> {
+        let later = crate::apps::kv::expiry_key(time.plus_millis(1), &[]);
+        let full = |key| StateKey::Of(operation::APP, key).to_bytes();
+        let has_removed = self.tree.get(&full(&[KV_EXPIRY]))?.is_some_and(|last| *last >= *later);
+        Ok(has_removed || self.tree.keys(&full(&[KV_EXPIRY]), &full(&later)).next().transpose()?.is_some())
     }
 
     /// Looks up the append-only log named `topic`. Returns `None` if the log has no entries.

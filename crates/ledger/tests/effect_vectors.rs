@@ -50,7 +50,7 @@ fn effects_rebuild_the_state_of_the_ledger() {
         expired.iter().for_each(|key| assert!(keys.remove(key).is_some()));
         let (mut changes, mut appended) = (Vec::new(), Vec::new());
         for effect in effects(APP, &payload, &TransactionResult::Committed { output: output.clone() }) {
-            table.apply(time, &effect);
+            effect.clone().into_lifetime(time).into_iter().for_each(|(key, expires)| table.set(key, expires));
             if let (EffectKind::GivenExpiry(ms), true) = (&effect.kind, effect.stands) {
                 keys.entry(effect.name.clone()).and_modify(|(_, end)| *end = Some(LedgerTime(time.0 + ms)));
             } else if let Some((topic, index, entry)) = effect.clone().into_entry() {

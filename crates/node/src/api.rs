@@ -12,6 +12,7 @@ pub(crate) mod blocks;
 pub(crate) mod budget;
 pub(crate) mod certificate;
 pub(crate) mod chain;
+mod changes;
 pub(crate) mod connections;
 pub(crate) mod contracts;
 pub(crate) mod delivery;

@@ -16,6 +16,7 @@
 
 mod block_holds;
 pub(crate) mod catch_up;
+pub(crate) mod changes;
 pub(crate) mod channel;
 pub(crate) mod checkpoints;
 pub(crate) mod clock_guard;

@@ -3,12 +3,13 @@
 
 use crate::receipt::{check_ledger, following};
 use crate::sealed::{Disclosure, DisclosureError, VerifiedDisclosure};
+use crate::statement::{Stated, Statement, StatementError, VerifiedStatement};
 use crate::{
     Expiry, ExpiryError, KeyProof, KeyRights, Receipt, ReceiptError, StateError, StateProof, TrustRoot,
     VerifiedExpiry, VerifiedReceipt,
 };
 use quorate_types::{
-    BlockCertificate, ErrorCode, Handover, Header, LedgerId, Transaction, TransactionResult,
+    BlockCertificate, ErrorCode, Handover, Header, LedgerId, LedgerTime, Transaction, TransactionResult,
 };
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -27,6 +28,8 @@ pub enum ProofFile {
     Key(KeyProof),
     /// Proves the contents of a sealed value.
     Disclosure(Disclosure),
+    /// What members have stated about a list, a query, a history or a past value.
+    Statement(Statement),
 }
 
 /// A [`ProofFile`] that has verified.
@@ -35,8 +38,10 @@ pub enum ProofFile {
 pub struct VerifiedProof {
     /// What it proves.
     pub facts: Facts,
-    /// The header of the block that this holds for.
-    pub header: Header,
+    /// The height of the block that this holds for.
+    pub height: u64,
+    /// The time of that block.
+    pub time: LedgerTime,
     /// The names of the members that have signed.
     pub signed_by: Vec<String>,
     /// How many had to.
@@ -57,6 +62,8 @@ pub enum Facts {
     Rights(KeyRights),
     /// The sealed value has these contents.
     Disclosure(Vec<u8>, VerifiedDisclosure),
+    /// Members have stated this with their transport keys. It has no Merkle proof.
+    Statement(Stated),
 }
 
 /// Why a file is no proof, or does not verify.
@@ -92,6 +99,9 @@ pub enum ProofFileError {
     /// A disclosure is malformed or invalid.
     #[error("{0}")]
     Disclosure(#[from] DisclosureError),
+    /// A statement is invalid.
+    #[error("{0}")]
+    Statement(#[from] StatementError),
 }
 
 impl ProofFileError {
@@ -129,6 +139,7 @@ impl ProofFile {
             Expiry::SCHEMA => Self::Expiry(Expiry::from_json(text)?),
             StateProof::SCHEMA => Self::State(StateProof::from_json(text)?),
             KeyProof::SCHEMA => Self::Key(KeyProof::from_json(text)?),
+            Statement::SCHEMA => Self::Statement(Statement::from_json(text)?),
             other if other.starts_with("quorate.") && other != Receipt::SCHEMA => {
                 return Err(ProofFileError::NoProof(schema));
             }
@@ -141,18 +152,20 @@ impl ProofFile {
 
     /// The ledger that the file names.
     pub fn ledger(&self) -> LedgerId {
-        self.block().0.ledger
+        self.block().map_or_else(|statement| statement.ledger, |(header, ..)| header.ledger)
     }
 
-    fn block(&self) -> (&Header, &BlockCertificate, &[Handover]) {
-        match self {
+    /// The certified block. A statement has none.
+    fn block(&self) -> Result<(&Header, &BlockCertificate, &[Handover]), &Statement> {
+        Ok(match self {
+            Self::Statement(statement) => return Err(statement),
             Self::Receipt(receipt) | Self::Disclosure(Disclosure { receipt, .. }) => {
                 (&receipt.header, &receipt.certificate, &receipt.handovers)
             }
             Self::Expiry(Expiry { state, handovers, .. })
             | Self::State(StateProof { state, handovers, .. })
             | Self::Key(KeyProof { state, handovers, .. }) => (&state.header, &state.certificate, handovers),
-        }
+        })
     }
 
     /// Checks that `trust` knows the members of the epoch in which the file's handovers begin. A file of
@@ -161,7 +174,7 @@ impl ProofFile {
     /// # Errors
     /// [`ProofFileError::Short`] if not.
     pub fn check_beginning(&self, trust: &TrustRoot) -> Result<(), ProofFileError> {
-        let (header, certificate, handovers) = self.block();
+        let Ok((header, certificate, handovers)) = self.block() else { return Ok(()) };
         let needed = handovers.first().map_or(certificate.epoch, |first| first.header.epoch).get();
         let known = trust.members().epoch().get();
         if header.ledger == trust.ledger() && needed > known {
@@ -178,7 +191,9 @@ impl ProofFile {
     pub fn extend(&self, trust: &TrustRoot) -> Result<TrustRoot, ProofFileError> {
         check_ledger(trust, &self.ledger())?;
         self.check_beginning(trust)?;
-        Ok(following(trust, self.block().2)?.unwrap_or_else(|| trust.clone()))
+        let handovers =
+            self.block().map_or_else(|statement| &statement.handovers[..], |(.., handovers)| handovers);
+        Ok(following(trust, handovers)?.unwrap_or_else(|| trust.clone()))
     }
 
     /// Verifies the proof against the genesis. `sealed_on` is as for [`Disclosure::verify`].
@@ -187,8 +202,21 @@ impl ProofFile {
     /// Returns the error from the first check that fails.
     pub fn verify(self, trust: &TrustRoot, sealed_on: &[LedgerId]) -> Result<VerifiedProof, ProofFileError> {
         self.check_beginning(trust)?;
-        let (header, certificate, handovers) = self.block();
-        let (header, epoch) = (header.clone(), certificate.epoch);
+        let (header, certificate, handovers) = match self.block() {
+            Ok(block) => block,
+            Err(statement) => {
+                let VerifiedStatement { stated, signed_by, needed } = statement.verify(trust)?;
+                let (height, time) = (stated.height, stated.time);
+                return Ok(VerifiedProof {
+                    facts: Facts::Statement(stated),
+                    height,
+                    time,
+                    signed_by,
+                    needed,
+                });
+            }
+        };
+        let (height, time, epoch) = (header.height.get(), header.time, certificate.epoch);
         // Each kind skips the handovers that are followed here, and reports an invalid one in its own error.
         let followed = following(trust, handovers).ok().flatten();
         let trust = followed.as_ref().unwrap_or(trust);
@@ -209,11 +237,12 @@ impl ProofFile {
                 let verified = disclosure.verify(trust, sealed_on)?;
                 (verified.receipt.signers.clone(), Facts::Disclosure(disclosure.value, verified))
             }
+            Self::Statement(_) => unreachable!("a statement has no certified block"),
         };
         let members = trust.members_of(epoch).unwrap_or_else(|| trust.members());
         let signed_by =
             signers.iter().filter_map(|signer| Some(members.get(*signer)?.name.clone())).collect();
-        Ok(VerifiedProof { facts, header, signed_by, needed: members.quorums().strong() })
+        Ok(VerifiedProof { facts, height, time, signed_by, needed: members.quorums().strong() })
     }
 }
 

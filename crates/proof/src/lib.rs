@@ -14,6 +14,7 @@
 mod access;
 mod any_file;
 pub mod chain;
+pub mod changes;
 mod expiry;
 mod expiry_file;
 pub mod genesis_file;
@@ -26,6 +27,7 @@ mod receipt_file;
 pub mod sealed;
 mod state;
 mod state_file;
+pub mod statement;
 mod trust;
 mod trust_file;
 

@@ -80,7 +80,7 @@ impl BlockProofFile {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct HandoverFile {
+pub(crate) struct HandoverFile {
     header: HeaderFile,
     certificate: CertificateFile,
     /// The members of the next epoch: an encoded [`MemberSet`] in hex.
@@ -88,7 +88,7 @@ struct HandoverFile {
 }
 
 impl HandoverFile {
-    fn new(handover: &Handover) -> Self {
+    pub(crate) fn new(handover: &Handover) -> Self {
         Self {
             header: HeaderFile::new(&handover.header),
             certificate: CertificateFile::new(&handover.certificate),
@@ -96,7 +96,7 @@ impl HandoverFile {
         }
     }
 
-    fn read(&self) -> Result<Handover, ReceiptError> {
+    pub(crate) fn read(&self) -> Result<Handover, ReceiptError> {
         let header = self.header.read()?;
         let certificate = self.certificate.read(&header)?;
         let next = hex::decode(&self.next_members).ok().and_then(|bytes| MemberSet::from_bytes(&bytes).ok());
@@ -163,23 +163,29 @@ struct CertificateFile {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SignatureFile {
+pub(crate) struct SignatureFile {
     member: u16,
     signature: String,
 }
 
+impl SignatureFile {
+    pub(crate) fn new((member, signature): &(ReplicaId, Signature)) -> Self {
+        Self { member: member.get(), signature: signature.to_string() }
+    }
+
+    pub(crate) fn read(&self) -> Result<(ReplicaId, Signature), ReceiptError> {
+        Ok((ReplicaId::new(self.member), parse(&self.signature, "certificate signature")?))
+    }
+}
+
 impl CertificateFile {
     fn new(certificate: &BlockCertificate) -> Self {
-        let signed = |(member, signature): &(ReplicaId, Signature)| SignatureFile {
-            member: member.get(),
-            signature: signature.to_string(),
-        };
         Self {
             kind: match certificate.kind {
                 CertificateKind::Attest => "attest".to_owned(),
                 CertificateKind::Checkpoint => "checkpoint".to_owned(),
             },
-            signatures: certificate.signatures.iter().map(signed).collect(),
+            signatures: certificate.signatures.iter().map(SignatureFile::new).collect(),
         }
     }
 
@@ -191,15 +197,16 @@ impl CertificateFile {
             "checkpoint" => CertificateKind::Checkpoint,
             _ => return Err(malformed("certificate kind")),
         };
-        let signed = |signed: &SignatureFile| {
-            Ok((ReplicaId::new(signed.member), parse(&signed.signature, "certificate signature")?))
-        };
         Ok(BlockCertificate {
             epoch: header.epoch,
             height: header.height,
             header: quorate_crypto::header_hash(header),
             kind,
-            signatures: self.signatures.iter().map(signed).collect::<Result<_, ReceiptError>>()?,
+            signatures: self
+                .signatures
+                .iter()
+                .map(SignatureFile::read)
+                .collect::<Result<_, ReceiptError>>()?,
         })
     }
 }
@@ -245,7 +252,7 @@ pub(crate) fn malformed(what: &str) -> ReceiptError {
     ReceiptError::Malformed(what.to_owned())
 }
 
-fn parse<T: std::str::FromStr>(text: &str, what: &str) -> Result<T, ReceiptError> {
+pub(crate) fn parse<T: std::str::FromStr>(text: &str, what: &str) -> Result<T, ReceiptError> {
     text.parse().map_err(|_| malformed(what))
 }
 

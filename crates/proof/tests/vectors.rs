@@ -395,7 +395,13 @@ fn x8_pages() {
         Anchor { height: Seq::new(258), time: LedgerTime(1_700_000_001_000), header_hash: digest(0xa2) };
     let [prefix, from, next] = ["", "k", "l"].map(|name| StateKey::Kv(name.as_bytes()).to_bytes());
     let list = |limit, without_values| {
-        Question::Leaves(Leaves { prefix: prefix.clone(), from: from.clone(), limit, without_values })
+        Question::Leaves(Leaves {
+            prefix: prefix.clone(),
+            from: from.clone(),
+            limit,
+            without_values,
+            is_exact: false,
+        })
     };
     let row = |value: &[u8]| {
         let leaf = StoredValue { value: value.to_vec(), height: 12, index: 3, expires: None };

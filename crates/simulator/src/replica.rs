@@ -300,6 +300,7 @@ impl Node {
             SegmentedLog::open_with(self.disks.log.clone(), ledger, SEGMENT_BYTES).map_err(refused("log"))?;
         self.lost = self.expected_log.found(&found.records).err();
         let mut source = LedgerSource {
+            journal: None,
             program: &program(),
             genesis,
             ledger,

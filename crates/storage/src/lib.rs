@@ -17,6 +17,7 @@
 //! - `blocks/flawed`: the numbers of the block files that are damaged and not mended yet (D8).
 //! - `handovers`: one file for each finished epoch. The file proves who the next epoch's members
 //!   are.
+//! - `journal`: the expiries and the contracts' writes of each block; see [`journal`].
 //! - `transfer/transfer`: the parts of a state that the replica has fetched so far. Instead of
 //!   frames, this file holds messages from peers, each with a short header; see [`transfer`]. After
 //!   a restart, the replica verifies these messages again.
@@ -48,6 +49,7 @@ pub mod disk;
 mod frame;
 pub mod handovers;
 pub mod index;
+pub mod journal;
 pub mod log;
 pub mod lost_votes;
 pub mod migration;
@@ -69,6 +71,7 @@ pub use directory::{DataDirectory, DirectoryError, Identity};
 pub use disk::{Disk, RealDisk};
 pub use handovers::Handovers;
 pub use index::Index;
+pub use journal::Journal;
 pub use log::{LogError, RecoveredLog, SegmentedLog};
 pub use simulated::SimulatedDisk;
 pub use simulated_disks::SimulatedDisks;

@@ -8,6 +8,7 @@ mod takeover;
 
 use crate::blocks::{BlockStore, Disputed, Known, lacks_places, salvage, unless_damaged};
 use crate::disk::{Disk, is_full};
+use crate::journal::Journal;
 use crate::log::LogError;
 use crate::state::{StateStore, is_damage};
 use crate::steps::proof_of_state;
@@ -204,7 +205,7 @@ pub struct Replayed {
 }
 
 /// Rebuilds the machine by loading the stored state and re-executing all later blocks (K1). Adds
-/// these blocks to the index. `local` is the local checkpoint, and `certificate` proves it.
+/// these blocks to the index and the journal. `local` is the local checkpoint, and `certificate` proves it.
 ///
 /// If a block's recomputed header differs from its stored header, one of the two executions was
 /// wrong. If no certificate proves the stored header, this function takes that block and all later
@@ -217,13 +218,14 @@ pub fn replay<D: Disk>(
     blocks: &mut BlockStore<D>,
     store: &StateStore,
     (local, certificate): (Seq, Option<&BlockCertificate>),
+    journal: Option<&Journal>,
 ) -> Result<Replayed, RecoveryError> {
-    match execute_again(ledger, blocks, store, (local, certificate))? {
+    match execute_again(ledger, blocks, store, (local, certificate), journal)? {
         Again::Same(machine) => Ok(Replayed { machine, disputed: None }),
         Again::Differs(height) if height > local.max(blocks.proven()) => {
             hit("a block executes to something else the second time");
             let disputed = blocks.dispute(height)?;
-            match execute_again(ledger, blocks, store, (local, certificate))? {
+            match execute_again(ledger, blocks, store, (local, certificate), journal)? {
                 Again::Same(machine) => Ok(Replayed { machine, disputed: Some(disputed) }),
                 Again::Differs(height) => Err(RecoveryError::Differs(height)),
             }
@@ -245,6 +247,7 @@ fn execute_again<D: Disk>(
     blocks: &BlockStore<D>,
     store: &StateStore,
     (local, certificate): (Seq, Option<&BlockCertificate>),
+    journal: Option<&Journal>,
 ) -> Result<Again, RecoveryError> {
     let mut machine = stored_machine(ledger, blocks, store)?;
     while machine.height() < blocks.tip() {
@@ -253,6 +256,7 @@ fn execute_again<D: Disk>(
         let stored = blocks.block(height)?.ok_or_else(missing)?;
         machine.check_rules().map_err(LedgerError::from)?;
         let batch = stored.block.batch.clone().map(|batch| Arc::new(HashedBatch::new(batch)));
+        journal.inspect(|journal| journal.prepare(&machine));
         let executed = machine.try_execute(height, batch).map_err(RecoveryError::of_state)?;
         if executed.header != stored.block.header {
             // Check whether a corrupt state caused the mismatch. Checksums are not enough: faulty
@@ -264,6 +268,7 @@ fn execute_again<D: Disk>(
             return Ok(Again::Differs(height));
         }
         store.index().add_block(&executed).map_err(RecoveryError::of_state)?;
+        journal.inspect(|journal| journal.add(&executed));
         // Save the state to disk at each checkpoint, up to the local checkpoint. Saving frees old
         // pages of the state store, and lets an interrupted replay resume at that checkpoint.
         if height <= local
@@ -271,6 +276,7 @@ fn execute_again<D: Disk>(
             && let Some(state) = machine.take_checkpoint(height).map_err(RecoveryError::of_state)?
         {
             let proof = unless_damaged(proof_of_state(blocks, height, certificate.cloned()))?;
+            journal.inspect(|journal| journal.sync());
             store.commit(state, proof, blocks.first()).map_err(RecoveryError::of_state)?;
         }
     }

@@ -31,20 +31,23 @@ pub fn append_executed<D: Disk>(blocks: &mut BlockStore<D>, block: &ExecutedBloc
 /// # Errors
 /// If the disk fails, or the state is damaged; the process must then stop (D3).
 pub fn execute_kept<D: Disk>(
-    (blocks, store, machine): (&mut BlockStore<D>, &StateStore, &mut Machine),
+    (blocks, store, journal, machine): (&mut BlockStore<D>, &StateStore, &crate::Journal, &mut Machine),
     (stored, certificate): (StoredBlock, Option<BlockCertificate>),
     is_checkpoint: bool,
 ) -> io::Result<bool> {
     let (Block { header, batch }, height) = (stored.block, machine.height().next());
+    journal.prepare(machine);
     let executed = machine.try_execute(height, batch.map(|batch| Arc::new(HashedBatch::new(batch))))?;
     if executed.header != header {
         return Ok(false);
     }
+    journal.add(&executed);
     append_executed(blocks, &executed)?;
     certificate.map_or(Ok(()), |certificate| blocks.append_certificate(certificate))?;
     store.index().add_block(&executed)?;
     if is_checkpoint && let Some(state) = machine.take_checkpoint(height)? {
         blocks.sync()?;
+        journal.sync();
         store.commit(state, proof_of_state(blocks, height, None)?, Seq::ZERO)?;
         blocks.seal(height)?;
     }

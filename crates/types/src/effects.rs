@@ -6,7 +6,7 @@ mod expiries;
 pub use expiries::Expiries;
 
 use crate::operation::{self, Operation, OperationOutput, Operations, StoredValue};
-use crate::{Transaction, TransactionResult};
+use crate::{LedgerTime, Transaction, TransactionResult};
 use std::collections::BTreeMap;
 
 /// What one operation has done to a key or a topic.
@@ -93,6 +93,14 @@ impl Effect {
             EffectKind::Set(_, value) if self.stands => Some((self.name, Some(value))),
             EffectKind::Deleted if self.stands => Some((self.name, None)),
             _ => None,
+        }
+    }
+
+    /// The key, and when it expires after this effect in a block with `time`. `None` if the effect leaves that alone.
+    pub fn into_lifetime(self, time: LedgerTime) -> Option<(Vec<u8>, Option<LedgerTime>)> {
+        match self.kind {
+            EffectKind::GivenExpiry(lasts_ms) => Some((self.name, Some(time.plus_millis(lasts_ms)))),
+            _ => self.is_write().then_some((self.name, None)),
         }
     }
 

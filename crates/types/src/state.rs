@@ -130,6 +130,11 @@ pub fn split_namespace(key: &[u8]) -> Option<(&str, &[u8])> {
     Some((str::from_utf8(application).ok()?, rest))
 }
 
+/// Whether nodes keep the writes of `application` in their journals. Blocks show those of the built-in ones.
+pub fn keeps_writes(application: &str) -> bool {
+    ![operation::APP, coord::APP, governance::APP].contains(&application)
+}
+
 /// The application and the key that users know for the key of a `leaf`. `None` for a leaf that is no such key, such as
 /// a lease or a topic's length.
 pub fn user_key(leaf: &[u8]) -> Option<(&str, &[u8])> {

@@ -85,8 +85,8 @@ def call(request: dict[str, Any]) -> dict[str, Any]:
     words, gist = CALLS[name]
     args = ["latest"] if (name, args) == ("block", [0]) else args
     command = program(request) + [word.format(*args, hold=HOLD) for word in words.split()]
-    if (name, len(args)) in (("list", 2), ("query", 3)):
-        command += ["--consistency", args[-1]]
+    if (name, len(args)) in (("list", 2), ("query", 3), ("watch", 4)):
+        command += ["--consistency", args.pop()]
     with tempfile.TemporaryFile("w+") as lines:
         lines.writelines(f"{entry}\n" for entry in range(args[1] if name == "write" else 0))
         lines.seek(0)

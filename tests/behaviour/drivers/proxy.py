@@ -71,9 +71,10 @@ def pages(address: str, **asked: Any) -> Answer:
     return {"gist": [gist(one) for page in found for one in page["entries"]], "whole": whole}
 
 
-def watch(address: str, prefix: str, start: int, count: int) -> Answer:
+def watch(address: str, prefix: str, start: int, count: int, *level: str) -> Answer:
     events, is_error = [], False
-    with closing(send(address, f"watch?{urlencode({'prefix': prefix, 'from_block': start})}")) as response:
+    asked = {"prefix": prefix, "from_block": start, **dict(zip(["consistency"], level, strict=False))}
+    with closing(send(address, f"watch?{urlencode(asked)}")) as response:
         for line in response:
             is_error |= line.startswith(b"event: error")
             if line.startswith(b"data: "):
@@ -107,8 +108,8 @@ def ask(address: str, words: list[Any]) -> Answer:
         case ["query", app, payload, *level]:
             answer = post(address, "query", app=app, request=payload, **dict(zip(["consistency"], level, strict=False)))
             return {"gist": [answer["ok"], raw(answer, "output").hex()], "whole": answer}
-        case ["watch", prefix, start, count]:
-            return watch(address, prefix, start, count)
+        case ["watch", prefix, start, count, *level]:
+            return watch(address, prefix, start, count, *level)
     raise ValueError(f"there is no call {words}")
 
 

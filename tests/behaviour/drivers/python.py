@@ -177,8 +177,8 @@ def call(client: Client, connect: Connect, words: list[Any]) -> Answer:
                 proven, (height, change) = Receipt.from_json(receipt.to_json()).verify(client.trust), next(changes)
             found = {"fence": str(held.fence), "stale": stale, "height": proven.height, "signers": proven.signers}
             return {"gist": found | {"seen": [height, text(change.value)]}}
-        case ["next", prefix, start, look_back]:
-            height, change = next(watch_of(client, prefix, start, look_back=look_back))
+        case ["next", prefix, start]:
+            height, change = next(watch_of(client, prefix, start))
             return {"gist": [height, text(change.value)]}
         case ["writes", keys]:
             writes = [writer_of(client, stop_on_failure=False).put_for(key, "v", 600) for key in keys]
@@ -219,10 +219,11 @@ def call(client: Client, connect: Connect, words: list[Any]) -> Answer:
             return both(client.block(height), lambda block: [txid.hex() for txid, *_ in block.transactions])
         case ["blocks", start, count]:
             return each(islice(client.blocks(start), count), lambda block: block.header.height)
-        case ["watch", prefix, start, count]:
-            return each(islice(client.watch(prefix, start), count), lambda one: [text(one[1].key), text(one[1].value)])
-        case ["watches", keys, start, file]:
-            watches = [client.watch(key, start) for key in keys]
+        case ["watch", prefix, start, count, *level]:
+            changes = client.watch(prefix, start, **guarantee_of(level))
+            return each(islice(changes, count), lambda one: [text(one[1].key), text(one[1].value)])
+        case ["watches", keys, start, file, *level]:
+            watches = [client.watch(key, start, **guarantee_of(level)) for key in keys]
             for watch in watches:
                 next(watch)
             Path(file).touch()

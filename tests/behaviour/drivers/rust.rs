@@ -186,6 +186,10 @@ async fn call(request: Request) -> Result<Value, Error> {
     let number = |at: usize| request.args[at].as_u64().expect("a number");
     let is_local = request.args.last().is_some_and(|last| last == "local");
     let (kv, access, mut items) = (client.kv(), client.access(), Vec::new());
+    let watch = |prefix: &str| match kv.watch(prefix, number(1)) {
+        watch if request.args.get(3).is_some_and(|level| level == "proven") => watch.proven(),
+        watch => watch,
+    };
     Ok(match request.call.as_str() {
         "connect" | "close" => json!({}),
         "next" => kept.next(word(0), number(1)).await?,
@@ -291,7 +295,7 @@ async fn call(request: Request) -> Result<Value, Error> {
             each(&items)
         }
         "watch" => {
-            let mut watch = kv.watch(word(0), number(1));
+            let mut watch = watch(word(0));
             for _ in 0..number(2) {
                 let (height, change) = watch.next().await?;
                 let gist = (text(&change.key), change.value.as_deref().map(text));
@@ -301,7 +305,7 @@ async fn call(request: Request) -> Result<Value, Error> {
         }
         "watches" => {
             let keys: Vec<String> = serde_json::from_value(request.args[0].clone()).expect("keys");
-            let mut watches: Vec<_> = keys.into_iter().map(|key| kv.watch(key, number(1))).collect();
+            let mut watches: Vec<_> = keys.iter().map(|key| watch(key)).collect();
             try_join_all(watches.iter_mut().map(quorate_client::Changes::next)).await?;
             std::fs::write(word(2), "").expect("a file");
             let changes = try_join_all(watches.iter_mut().map(quorate_client::Changes::next)).await?;

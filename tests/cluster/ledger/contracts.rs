@@ -76,6 +76,27 @@ fn the_command_line_calls_queries_watches_and_proves() {
         json(&net, 1, &format!("app get --app count --hex {}", hex::encode(key.0)))["value"],
         "\x01\0\0\0\0\0\0\0"
     );
+    let (own, called) = (hex::encode(key.0), &seen["height"]);
+    let written = json(&net, 1, &format!("app watch --app count --hex {own} --from 1 --once"));
+    assert_eq!([&written["event"], &written["txid"]], [&json!("put"), &seen["txid"]]);
+    let history = json(&net, 1, &format!("history --app count --hex {own} --receipt history.json"));
+    assert_eq!(history["writes"][0]["txid"], seen["txid"]);
+    let past = format!("app get --app count --hex {own} --at");
+    assert_eq!(json(&net, 1, &format!("{past} {called} --receipt past.json"))["value"], written["value"]);
+    for line in ["contract query count a --receipt query.json", "app keys --app count --receipt keys.json"] {
+        json(&net, 1, line);
+    }
+    for (file, kind) in [("history", "history"), ("past", "value"), ("query", "query"), ("keys", "keys")] {
+        has(
+            &json(&net, 1, &format!("receipt verify {file}.json")).to_string(),
+            &[&format!(r#""kind":"{kind}""#)],
+        );
+    }
+    for line in
+        [format!("{past} 9999"), format!("{past} 2999-01-01"), "history k --receipt no --down-to 9999".into()]
+    {
+        has(&refusal(&net, 1, &line, 1), &["names no block of this ledger"]);
+    }
     let shown = json(&net, 1, "contract show count --save saved.wasm");
     assert_eq!(std::fs::read(net.dir().join("saved.wasm")).unwrap(), counter(1));
     assert_eq!(json(&net, 1, "contract list")["contracts"][0]["hash"], shown["hash"]);

@@ -252,6 +252,9 @@ fn pruning_overtakes_only_a_stopped_watch(net: &Net<'_>) {
     net.json(&words("kv put quiet now"));
     assert_eq!(net.json(&words(line))["value"], "now");
     write(net, "quiet", stopped);
+    // A running node remembers the changes of recent blocks, even of pruned ones.
+    net.succeed(&["testnet", "down"]);
+    net.up();
     let error = net.fail(&words(line), 3);
     says(&error, "what", &format!("is at block {first}, which the replicas have pruned"));
     says(&error, "fix", &format!("--from-block {}", error["first_kept"]));

@@ -216,7 +216,7 @@ fn members_and_proposals_are_listed(net: &Net<'_>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_resumed_stream_reports_an_expiry_or_says_that_it_may_not() {
+async fn a_resumed_stream_reports_an_expiry() {
     let place = Place::new();
     let net = place.testnet(&ALONE);
     let client = client(&net).await;
@@ -224,26 +224,15 @@ async fn a_resumed_stream_reports_an_expiry_or_says_that_it_may_not() {
     let expire = |key: &str, lasts_ms| Operation::Expire { key: key.into(), lasts_ms };
     let parsed = |text: String| serde_json::from_str::<Value>(&text).unwrap();
     let after = |last: u64| events(&net, "GET /v1/events", &format!("Last-Event-ID: {last}\r\n")).map(parsed);
-    // A resumed stream reads 256 earlier blocks, which must not be all.
-    let mut last = 0;
-    while last < 260 {
-        last = commit(&client, []).await;
-    }
-    assert!(after(last - 1).next().unwrap().get("may_miss_expiries").is_none(), "no key has ever expired");
-
-    commit(&client, [put("worker"), expire("worker", 1)]).await;
+    let last = commit(&client, [put("worker"), expire("worker", 1)]).await;
     until("the key expires", || get(&net, "/v1/kv/worker?read=current").status == 404);
     // The state holds the expired key until a write removes it. It is no news to a new stream.
     let mut live = BufReader::new(send(&net.api(0), "GET /v1/events", "Host: localhost\r\n", "")).lines();
     assert!(live.next().unwrap().unwrap().contains("200"));
     let newest = commit(&client, [put("other")]).await;
     let event = parsed(live.find_map(|line| Some(line.ok()?.strip_prefix("data: ")?.to_owned())).unwrap());
-    assert_eq!((&event["expired"], event.get("may_miss_expiries")), (&json!([]), None));
+    assert_eq!(event["expired"], json!([]));
 
-    let mut resumed = after(last);
-    let missed = Vec::from_iter(resumed.by_ref().take(usize::try_from(newest - last).unwrap()));
-    assert!(missed.iter().all(|event| event["may_miss_expiries"] == true), "{missed:?}");
-    assert!(missed.iter().any(|event| event["expired"] == json!(["worker"])), "{missed:?}");
-    commit(&client, []).await;
-    assert_eq!(resumed.next().unwrap().get("may_miss_expiries"), None, "the stream has caught up");
+    let missed = Vec::from_iter(after(last).take(usize::try_from(newest - last).unwrap()));
+    assert_eq!(missed.iter().filter(|event| event["expired"] == json!(["worker"])).count(), 1, "{missed:?}");
 }

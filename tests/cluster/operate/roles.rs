@@ -99,15 +99,17 @@ fn commands_work_for_a_narrow_reader_or_name_the_missing_right() {
     let put = net.json(&words("kv put a/1 one"));
     let status = format!("tx status {}", text(&put["txid"]));
     let works = "kv get a/1; kv get a/1 --consistency local; kv get a/1 -o json; kv list a/; lock a/job -- true; \
-                 lease list a/; tx cancel 77 0; status; health --deep; why; proposal list; role list; member list";
+                 kv watch a/1 --from 1 --once; history a/1; lease list a/; tx cancel 77 0; status; health --deep; why; proposal list; role list; member list";
     works
         .split("; ")
         .chain([&*status])
         .for_each(|line| net.succeed(&words(&format!("--timeout 60s {line}"))));
-    for line in ["block show 1", "block list", "block watch", "kv watch a/1", "history a/1"] {
+    for line in ["block show 1", "block list", "block watch", "kv watch a/1 --consistency proven"] {
         refused(&net, line, 8, &["Q0304", "role allow ROLE read --all-apps"]);
     }
-    for line in ["kv get b", "kv get b --consistency local", "kv list", "topic read b"] {
+    for line in
+        ["kv get b", "kv get b --consistency local", "kv list", "topic read b", "kv watch b", "history b"]
+    {
         refused(&net, line, 8, &["this key may not read", "role allow ROLE read RANGE"]);
     }
     refused(

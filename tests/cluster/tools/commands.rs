@@ -248,7 +248,7 @@ fn every_command_runs_against_a_live_testnet() {
     run.extend(
         contracts
             .map(|verb| format!("contract {verb}"))
-            .chain(["app keys", "app pause", "app resume"].map(str::to_owned)),
+            .chain(["app keys", "app pause", "app resume", "app watch"].map(str::to_owned)),
     );
     // The tests in ledger/sql cover these, and check their documents.
     run.extend(["sql query", "sql follow", "sql check", "sql receipt"].map(str::to_owned));

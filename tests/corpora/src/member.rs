@@ -133,7 +133,7 @@ impl Member {
         let state = StateStore::open(Arc::new(disks.state.clone()), id, TreeSizes::TINY)
             .map_err(|error| error.to_string())?;
         let Replayed { machine, .. } =
-            replay((&applications().into(), genesis), &mut blocks, &state, (stable, None))
+            replay((&applications().into(), genesis), &mut blocks, &state, (stable, None), None)
                 .map_err(|error| error.to_string())?;
         let recovered =
             recover(members, genesis.parameters.window, &TestVerifier, found.records, &blocks, &machine)

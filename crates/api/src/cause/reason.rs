@@ -38,6 +38,9 @@ reasons! {
     /// The node lacks the topic entry `index`. Its oldest entry, if any, is `first_index`, and its oldest
     /// block `first_kept`.
     EntryPruned = "ENTRY_PRUNED", NotFound, Pruned;
+    /// The node, or too many of its peers, keep no record of what a block has changed. If the node's own journal
+    /// lacks the block `height`, it begins again at the block `first_kept`.
+    NoChanges = "NO_CHANGES", NotFound, Pruned;
     /// The node does not have the block `height` yet.
     NoBlock = "NO_BLOCK", NotFound, NotFound;
     /// The ledger has no such contract.

@@ -5,8 +5,7 @@ use serde_json::Value;
 /// Where an event stands among those that a watch finds in one block.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
-    /// The expiry of this key. Expiries come first. They are not counted, because a restarted watch may
-    /// know fewer of them.
+    /// The expiry of this key. Expiries come first. They are not counted, because a `proven` watch has none.
     Expiry(Vec<u8>),
     /// Any other event, counted from 0.
     Number(u64),

@@ -4,13 +4,13 @@ use super::Watch;
 use super::command::{self, Call};
 use super::cursor::{Cursor, Position};
 use super::event::{Event, Place};
-use super::gap::Gap;
+use super::gap::{FROM_BLOCKS, Gap};
 use super::source::{Stop, after_outages, next_height};
 use crate::archive::with_way;
 use crate::context::Context;
-use crate::failure::Result;
+use crate::failure::{Failure, Result};
 use crate::schema::extend;
-use quorate_client::{Client, ClientError};
+use quorate_client::{Client, ClientError, Reason};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use std::fs::File;
@@ -40,8 +40,6 @@ pub(crate) struct Feed<'a> {
     position: Position,
     /// The position that the cursor has, and since when.
     stored: (Position, Instant),
-    /// Whether an option or the cursor has named the first block.
-    pub(crate) has_chosen_start: bool,
 }
 
 impl<'a> Feed<'a> {
@@ -66,7 +64,6 @@ impl<'a> Feed<'a> {
                 resumed = Some(position);
             }
         }
-        let has_chosen_start = resumed.is_some() || watch.from.is_some();
         let position = match (resumed, watch.from) {
             (Some(position), _) => {
                 context.output.note(format!("continuing at block {}, as the cursor says", position.height));
@@ -82,7 +79,7 @@ impl<'a> Feed<'a> {
             }
         };
         let stored = (position.clone(), Instant::now());
-        Ok(Self { context, client, watch, subject, cursor, position, stored, has_chosen_start })
+        Ok(Self { context, client, watch, subject, cursor, position, stored })
     }
 
     /// The next block to look at.
@@ -113,8 +110,17 @@ impl<'a> Feed<'a> {
             self.store()?;
         }
         let gap = Gap { position: &self.position, cursor: self.watch.cursor.as_deref() };
+        // Blocks do not show the keys that `app watch` follows.
+        let or_blocks = |failure: Failure| {
+            if self.subject.starts_with("app ") { failure } else { failure.fix(FROM_BLOCKS) }
+        };
         let failure = match stop {
             Stop::Replaced(statuses) => gap.replaced(self.client, &statuses),
+            Stop::Archive => gap.at_archive(),
+            Stop::Failed(error @ ClientError::NotAgreed(_)) => or_blocks(error.into()),
+            Stop::Failed(error) if error.is_pruned() && error.because(Reason::NoChanges).is_some() => {
+                return Err(or_blocks(gap.pruned(error)));
+            }
             Stop::Failed(error) if error.is_pruned() => gap.pruned(error),
             Stop::Failed(error) => error.into(),
         };

@@ -5,11 +5,14 @@ use super::cursor::Position;
 use crate::archive::{ARCHIVE_ADDRESS, Predecessor};
 use crate::escape::shell_word;
 use crate::failure::Failure;
-use quorate_client::{Client, ClientError, v1};
+use quorate_client::{Client, ClientError, Reason, v1};
 use quorate_ledger::reopen::has_opening;
 use quorate_types::ErrorCode;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+
+pub(super) const FROM_BLOCKS: &str =
+    "or take the events from one replica's whole blocks, without expiries: --consistency proven";
 
 /// Where a watch has stopped.
 pub(super) struct Gap<'a> {
@@ -22,7 +25,18 @@ impl Gap<'_> {
     /// Explains an `error` that says that the next block is pruned.
     pub(super) fn pruned(&self, error: ClientError) -> Failure {
         let first = error.first_kept().map_or_else(|| "HEIGHT".to_owned(), |first| first.to_string());
+        let has_blocks = error.because(Reason::NoChanges).is_some();
         let mut failure = Failure::from(error);
+        if has_blocks {
+            return failure
+                .what(format!(
+                    "too few members know what block {} and the next ones have changed",
+                    self.position.height
+                ))
+                .why("the blocks do not show expiries and the keys of contracts, and the members' journals lack them")
+                .only_fix("read the present state, and watch from the block after it")
+                .fix(format!("or do without these blocks, and go on after them: {}", self.start(&first)));
+        }
         if let Some(cursor) = self.cursor {
             let (name, height) = (shell_word(cursor.as_os_str().as_bytes()), self.position.height);
             failure = failure
@@ -35,6 +49,13 @@ impl Gap<'_> {
                 self.start(&first)
             ))
             .fix("or read the present state, and watch from the block after it")
+    }
+
+    pub(super) fn at_archive(&self) -> Failure {
+        Failure::new(ErrorCode::TooOld)
+            .what(format!("no members sign the changes from block {} on", self.position.height))
+            .why("the gateway is an archive")
+            .only_fix(FROM_BLOCKS.trim_start_matches("or "))
     }
 
     /// For a running watch, whose gateways report the `statuses` of another ledger.
@@ -68,7 +89,7 @@ impl Gap<'_> {
 
     /// Adds the way from the ledger `old` to the gateways' ledger, which continues `predecessor`, and whose
     /// `first` block is its opening. That block has no transactions, but a watch that starts after it would
-    /// not warn of the keys that have expired during the reopening.
+    /// not notice that keys may have expired during the reopening.
     fn bridged(&self, failure: Failure, old: &str, predecessor: Option<Predecessor>, first: u64) -> Failure {
         let height = self.position.height;
         let failure = match predecessor.filter(|known| known.ledger().to_string() == old) {
@@ -78,7 +99,7 @@ impl Gap<'_> {
                 if height <= end {
                     failure
                         .why(why(&format!("and the watch has stopped at block {height}")))
-                        .fix(format!("first deliver the blocks {height} to {end}; {}", known.way()))
+                        .fix(format!("first deliver the blocks {height} to {end}, with --consistency proven; {}", known.way()))
                 } else if *self.position == Position::before(end + 1) {
                     failure.why(why("which the watch has passed, so it needs no archive"))
                 } else {
@@ -89,7 +110,7 @@ impl Gap<'_> {
             }
             None if first > 1 => failure.fix(format!(
                 "if reopenings lead from the watch's ledger to that of the gateways, first deliver the blocks \
-                 from {height} on at its archive, with --genesis {old} -e http://{ARCHIVE_ADDRESS}, and then those of \
+                 from {height} on at its archive, with --consistency proven --genesis {old} -e http://{ARCHIVE_ADDRESS}, and then those of \
                  each ledger in between: see 'After a reopening' in docs/develop/recipes.md"
             )),
             None => failure,

@@ -1,8 +1,9 @@
 //! Asks the gateways where a watch begins, outlasts their outages, and notices if they change the ledger.
 
+use crate::archive::is_archive;
 use crate::failure::{Result, tls_fix};
 use crate::output::Output;
-use quorate_client::{Client, ClientError, Failures, Freshness, StateKey, v1};
+use quorate_client::{Client, ClientError, Failures, Freshness, Reason, StateKey, v1};
 use std::time::{Duration, Instant};
 
 /// How long a watch waits for a quorum to say which block is the newest.
@@ -40,7 +41,12 @@ impl Outage {
     /// reported even with `--quiet`. Returns the sentence.
     pub(crate) fn note(&mut self, output: Output, why: &Failures) -> String {
         let fix = tls_fix(why);
-        let text = format!("no gateway is sending blocks ({why}); trying again every second");
+        let what = if why.has_reason(Reason::TooFewSigners) {
+            "too few members sign"
+        } else {
+            "no gateway is sending blocks"
+        };
+        let text = format!("{what} ({why}); trying again every second");
         if self.0.is_none_or(|(at, known)| at.elapsed() >= REMINDER || (fix.is_some() && fix != known)) {
             self.0 = Some((Instant::now(), fix));
             match fix {
@@ -61,6 +67,8 @@ pub(crate) async fn is_replaced(client: &Client) -> bool {
 pub(super) enum Stop {
     /// The gateways report these statuses of another ledger.
     Replaced(Vec<v1::Status>),
+    /// The gateways are archives, whose peers sign nothing.
+    Archive,
     Failed(ClientError),
 }
 
@@ -83,6 +91,9 @@ pub(super) async fn after_outages<T>(
             return Err(Stop::Replaced(statuses));
         }
         let ClientError::Unreachable(why) = error else { return Err(Stop::Failed(error)) };
+        if why.has_reason(Reason::TooFewSigners) && is_archive(client).await {
+            return Err(Stop::Archive);
+        }
         outage.note(output, &why);
         tokio::time::sleep(RETRY_PAUSE).await;
     }

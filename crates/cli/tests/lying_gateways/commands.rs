@@ -19,7 +19,7 @@ use tokio::runtime::Runtime;
 /// The commands, and groups of commands, that sign nothing that a gateway's answer could influence.
 /// `dev` and `testnet` sign, but only through the nodes that they have started. tests/compat/faults
 /// lies to `proxy`.
-const OTHERS: &str = "app get, app keys, app list, backup, block, client list, client show, completions, \
+const OTHERS: &str = "app get, app keys, app list, app watch, backup, block, client list, client show, completions, \
     console, contract build, contract new, contract query, contract test, contract watch, debug, \
     dev, etcd, explain, genesis, history, key, kv history, kv list, kv watch, lease list, lease show, man, \
     node check, node give-up, node init, node run, node set-aside, node status, node supply, \

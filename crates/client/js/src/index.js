@@ -1,5 +1,9 @@
 // The client for Quorate ledgers. Browsers can load this file as it is.
 /// <reference lib="esnext.disposable" preserve="true" />
+import { asBytes } from "./format/bytes.js";
+import { selectorOf } from "./format/changes.js";
+import { kvKey, topicKey } from "./format/leaves.js";
+import { keyBytes, topicBytes } from "./format/operations.js";
 import { Contract } from "./contracts/contract.js";
 import { Queries } from "./contracts/queries.js";
 import { readContracts } from "./contracts/records.js";
@@ -11,7 +15,7 @@ import { lockLedger } from "./lock/ledger.js";
 import { lock } from "./lock/lock.js";
 import { entries } from "./streams/entries.js";
 import { KeyHistory } from "./streams/history.js";
-import { blocks, onRelease, watch } from "./streams/stream.js";
+import { blocks, changesOf, entriesOf, onRelease, watch } from "./streams/stream.js";
 import { TopicHistory } from "./streams/topic-history.js";
 import { Writers } from "./writer/account.js";
 import { writerLedger } from "./writer/sending.js";
@@ -21,7 +25,7 @@ import { Writer } from "./writer/writer.js";
 /** @import { ListFreshness } from "./ledger/pages.js" */
 /** @import { LockOptions } from "./lock/lock.js" */
 /** @import { HistoryOptions } from "./streams/history.js" */
-/** @import { StreamOptions } from "./streams/stream.js" */
+/** @import { StreamOptions, WatchOptions } from "./streams/stream.js" */
 
 export * from "./offline.js";
 export { Contract };
@@ -49,10 +53,10 @@ export { grpcWeb } from "./wire/web.js";
 /** @typedef {import("./ledger/values.js").Value} Value */
 /** @typedef {import("./lock/lock.js").Guard} Guard */
 /** @typedef {import("./streams/entries.js").Entry} Entry */
-/** @typedef {import("./streams/follower.js").Change} Change */
-/** @typedef {import("./streams/follower.js").FollowedBlock} FollowedBlock */
+/** @typedef {import("./streams/stream.js").Change} Change */
+/** @typedef {import("./streams/stream.js").FollowedBlock} FollowedBlock */
 /** @typedef {import("./streams/topic-history.js").PastEntry} PastEntry */
-/** @typedef {import("./streams/walk.js").PastWrite} PastWrite */
+/** @typedef {import("./streams/history.js").PastWrite} PastWrite */
 /** @typedef {import("./writer/results.js").Written} Written */
 /** @typedef {import("./wire/grpc.js").Transport} Transport */
 /** @typedef {import("./wire/messages.js").Messages} Messages */
@@ -83,23 +87,32 @@ export class Ledger extends LedgerClient {
    * @param {bigint | number} [from] @param {StreamOptions} [options]
    */
   blocks(from = 1n, options = {}) {
-    checkOptions(options, ["lookBack", "signal"]);
+    checkOptions(options, ["guarantee", "signal"]);
     return blocks(this.core, from, options);
   }
 
   /**
    * Every change of the keys with a prefix, from the block `from` on; by default from the next new block.
-   * @param {BytesLike} [prefix] @param {StreamOptions & { from?: bigint | number }} [options]
+   * @param {BytesLike} [prefix] @param {WatchOptions} [options]
    */
   watch(prefix = "", options = {}) {
-    checkOptions(options, ["from", "lookBack", "signal"]);
-    return watch(this.core, prefix, options);
+    checkOptions(options, ["from", "guarantee", "signal"]);
+    return watch(this.core, selectorOf(kvKey(asBytes(prefix, "the prefix")), false), options, changesOf);
+  }
+
+  /**
+   * Every new entry of a topic, from the block `from` on; by default from the next new block.
+   * @param {BytesLike} topic @param {WatchOptions} [options]
+   */
+  watchTopic(topic, options = {}) {
+    checkOptions(options, ["from", "guarantee", "signal"]);
+    return watch(this.core, selectorOf(topicKey(topicBytes(topic)), true), options, entriesOf);
   }
 
   /** The proven writes of a key, newest first. @param {BytesLike} key @param {HistoryOptions} [options] */
   history(key, options = {}) {
     checkOptions(options, ["before", "downTo", "maxBlocks", "signal"]);
-    return new KeyHistory(this.core, key, options);
+    return new KeyHistory(this.core, kvKey(keyBytes(key)), options);
   }
 
   /**

@@ -42,6 +42,7 @@ export { Expiry } from "./proof/expiry.js";
 export { MAX_PROOF_BYTES, readProof, verifyProof } from "./proof/file.js";
 export { Receipt } from "./proof/receipt.js";
 export { KeyProof, StateProof } from "./proof/state.js";
+export { MembersStatement } from "./proof/statement.js";
 export { Trust, verifyStatement } from "./proof/trust.js";
 
 /** @typedef {import("./format/bytes.js").BytesLike} BytesLike */
@@ -56,6 +57,7 @@ export { Trust, verifyStatement } from "./proof/trust.js";
 /** @typedef {import("./format/results.js").Output} Output */
 /** @typedef {import("./format/statement.js").Statement} Statement */
 /** @typedef {import("./proof/chain.js").Step} Step */
+/** @typedef {import("./proof/stated.js").Stated} Stated */
 /** @typedef {import("./proof/disclosure.js").VerifiedDisclosure} VerifiedDisclosure */
 /** @typedef {import("./proof/file.js").Proof} Proof */
 /** @typedef {import("./proof/file.js").VerifiedProof} VerifiedProof */

@@ -104,13 +104,13 @@ test("a transaction whose block is on its way is sent again, and never signed ag
 });
 
 for (const streams of [true, false]) {
-  test(`a watch that ${streams ? "streams" : "polls"} skips a stray gateway, and fails if most stray`, async () => {
+  test(`a watch of blocks that ${streams ? "streams" : "polls"} skips a stray gateway, and fails if most stray`, async () => {
     const { ledger, lies } = await world.connect({ streams });
     const [stray, key] = [(status) => flip(status.ledgerId), `stray/${streams}`];
     world.proxies[0].lies.GetStatus = stray;
     world.proxies[0].before.Subscribe = silence;
     const { height } = await world.direct.put(key, "seen");
-    const changes = ledger.watch(key, { from: height })[Symbol.asyncIterator]();
+    const changes = ledger.watch(key, { from: height, guarantee: "proven" })[Symbol.asyncIterator]();
     assert.equal(text((await changes.next()).value.value), "seen");
     assert.equal(count(world.proxies[0], "Subscribe"), 0);
     // No connection breaks, as behind a forwarder. One member may have been left out of a reopening.

@@ -91,7 +91,7 @@ test("a query sees earlier calls, runs as the client's own key, and keeps nothin
   const { output, value } = await counter.call(Uint8Array.of(0x6f, 0xff));
   assert.deepEqual([output, value], [Uint8Array.of(0xff), undefined]);
   await world.direct.put("after", "1");
-  const [changed] = await take(world.direct.watch("", { from: called.height, lookBack: 0 }), 1);
+  const [changed] = await take(world.direct.watch("", { from: called.height }), 1);
   assert.equal(text(changed.key), "after");
 });
 
@@ -218,6 +218,16 @@ test("a watch yields the contract's calls, and goes on in a new loop", async () 
   );
   const [refused] = await take(counter.watch({ from, failed: true }), 1);
   assert.deepEqual([refused.kind, refused.height, text(refused.output)], ["failed", failed.height, "no"]);
+});
+
+test("a contract's keys have a watch and a history", async () => {
+  const { height, txid } = await counter.call("");
+  const [written] = await take(counter.watchKeys("", { from: height }), 1);
+  const { value } = await counter.get(written.key);
+  assert.deepEqual([written.height, written.txid, written.value], [height, txid, value]);
+  const [last, earlier] = await take(counter.history(written.key), 2);
+  assert.deepEqual([last.how, last.height, last.txid, last.value], ["put", height, txid, value]);
+  assert.ok(earlier.height < height);
 });
 
 test("proposals state their changes, and a last approval its refusal", async () => {

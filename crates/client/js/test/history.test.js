@@ -9,6 +9,9 @@ import { until } from "./support/testnet.js";
 const world = relayed();
 const shown = (writes) => writes.map((write) => `${write.how} ${text(write.value)}`);
 
+/** Without signed pages, as on an archive, a history comes from blocks and receipts. */
+const withoutPages = () => Promise.reject(refusal("UNIMPLEMENTED"));
+
 /** Writes "0", "1", … to a key, each in its own block. Returns the heights. */
 async function versions(key, count) {
   const heights = [];
@@ -39,6 +42,8 @@ test("a history has every kind of write, newest first", async () => {
   for (const [at, before] of writes.entries()) {
     assert.deepEqual(await take(direct.history("kinds", { before })), writes.slice(at + 1));
   }
+  for (const proxy of world.proxies) proxy.before.ReadPages = withoutPages;
+  assert.deepEqual(await take((await world.connect()).ledger.history("kinds")), writes);
   assert.deepEqual(await take(direct.history("never written")), []);
   assert.throws(() => direct.history("kinds", { maxBlocks: 0 }), InputError);
 });
@@ -64,15 +69,17 @@ test("a gateway cannot hide a write, not even with a block that lacks a certific
     if (height === heights[1]) Object.assign(answer, forged, { header: { ...forged.header, height } });
     answer.certificate = null;
   };
-  for (const proxy of world.proxies) proxy.lies.GetBlock = lie;
+  for (const proxy of world.proxies) {
+    proxy.lies = { GetBlock: lie, ReadPages: ({ pages }) => pages.forEach((page) => (page.rows = null)) };
+  }
   const { ledger, lies } = await world.connect();
   const history = ledger.history("hidden", { downTo: heights[0] });
-  assert.deepEqual(shown(await take(history, 1)), ["put 2"]);
-  await assert.rejects(take(history), ProofError);
+  await assert.rejects(take(history, 1), ProofError);
+  assert.ok(lies.some(({ check }) => /too few members have signed/.test(check)));
   assert.ok(lies.some(({ check }) => /is not the certified one/.test(check)));
   assert.equal(history.ended, null);
   world.proxies[3].reset();
-  assert.deepEqual(shown(await take(history)), ["put 1", "put 0"]);
+  assert.deepEqual(shown(await take(history)), ["put 2", "put 1", "put 0"]);
 });
 
 test("a topic's history is proven entry by entry", async () => {
@@ -84,6 +91,9 @@ test("a topic's history is proven entry by entry", async () => {
   }
   const { ledger } = await world.connect();
   const other = await world.direct.append("x", "");
+  const signed = await take(ledger.topicHistory("log"));
+  assert.ok(!world.proxies.some(({ calls }) => calls.includes("GetOutcome")));
+  for (const proxy of world.proxies) proxy.before.ReadPages = withoutPages;
   world.proxies[0].lies.ReadLocal = (answer) => answer.topicEntries.forEach((one) => (one.txid = other.txid));
   world.proxies[1].lies.GetOutcome = (answer) => flip(answer.receipt.tx.payload);
   const history = ledger.topicHistory("log");
@@ -92,12 +102,13 @@ test("a topic's history is proven entry by entry", async () => {
     found.map(({ place, value }) => [place, text(value)]),
     entries.map((one) => [BigInt(one), one]).reverse(),
   );
-  assert.deepEqual([history.ended, history.completeFrom], ["complete", 0n]);
+  assert.deepEqual([found, history.ended, history.completeFrom], [signed, "complete", 0n]);
   assert.deepEqual(await take(ledger.topicHistory("log", { before: 2 })), found.slice(-2));
   assert.deepEqual(await take(ledger.topicHistory("no such topic")), []);
 
   for (const proxy of world.proxies) {
     proxy.reset();
+    proxy.before.ReadPages = withoutPages;
     proxy.before.ReadLocal = ({ topicRead }) => {
       if (topicRead.from < 13n) throw refusal("NOT_FOUND", "the entry's block is gone");
     };

@@ -94,7 +94,7 @@ test("a bad file gets a message that names the cause", async () => {
     [Buffer.from(plain, "utf16le"), /UTF-16 with a byte-order mark/],
     [Buffer.from(plain.replace("schema", "schéma"), "latin1"), /line 2 is not UTF-8/],
     [Buffer.from(`\ufeff${plain}`, "utf16le").toString(), /UTF-16 that was read as UTF-8/],
-    [new Uint8Array(sdk.MAX_PROOF_BYTES + 1), /too large, with more than 16 MiB/],
+    [new Uint8Array(sdk.MAX_PROOF_BYTES + 1), /too large, with more than 80 MiB/],
     [file.genesis, /not a proof file: it is a genesis/],
     ["-----BEGIN PRIVATE KEY-----\nSECRET\n", /not a proof file: it is a private key$/],
     ["<!doctype html>", /web page/],

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { InputError, generateKey, hex, op, utf8 } from "../src/node.js";
+import { take, text } from "./support/relayed.js";
 import { EVERYTHING, addHolder, change, operatorOf, under } from "./support/roles.js";
 import { Testnet, until } from "./support/testnet.js";
 
@@ -72,9 +73,39 @@ test("a refusal names the operation and the missing right", async () => {
 });
 
 test("a denied read names the missing right, and not the registration", async () => {
-  for (const read of [() => acme.value("other"), () => acme.watch("acme/")[Symbol.asyncIterator]().next()]) {
+  for (const read of [
+    () => acme.value("other"),
+    () => take(acme.watch("")),
+    () => take(acme.history("other")),
+    () => take(acme.watch("acme/", { guarantee: "proven" })),
+  ]) {
     await assert.rejects(read, ({ message }) => /lack the right to read/.test(message) && !/registered/.test(message));
   }
+});
+
+test("a confined client watches its own range, and reads its history", async () => {
+  const everything = await net.connect();
+  const watch = acme.watch("acme/own");
+  const from = await watch.begin();
+  await everything.execute([op.put("acme/own", "1"), op.put("other", "secret"), op.append("shared/log", "entry")]);
+  await acme.putFor("acme/own", "2", 50);
+  const changes = await take(watch, 3);
+  assert.deepEqual(
+    changes.map(({ value, expired }) => expired || text(value)),
+    ["1", "2", true],
+  );
+  const history = acme.history("acme/own");
+  const writes = (await take(history)).map(({ how, value, height }) => [how, text(value), height]);
+  assert.deepEqual(
+    writes.reverse(),
+    changes.map(({ expired, value, height }) => [expired ? "expire" : "put", text(value), height]),
+  );
+  assert.equal(history.ended, "complete");
+  const [[watched], [past]] = [
+    await take(acme.watchTopic("shared/log", { from }), 1),
+    await take(acme.topicHistory("shared/log")),
+  ];
+  assert.deepEqual([text(watched.entry), text(past.value), past.sender], ["entry", "entry", net.key.publicKey]);
 });
 
 test("a lock waits for a holder that it may not see", async () => {

@@ -1,10 +1,8 @@
 // Streams of blocks and changes, on real replicas behind proxies that fail and lie.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fromUtf8, utf8 } from "../src/format/bytes.js";
+import { utf8 } from "../src/format/bytes.js";
 import { BlocksError, Header, InputError, encodeMessage, grpc, grpcWeb, op } from "../src/node.js";
-import { Expiries } from "../src/streams/expiries.js";
-import { picker } from "./support/ledger-model.js";
 import { flip, pruning, silence } from "./support/proxy.js";
 import { relayed, take, text } from "./support/relayed.js";
 import { until } from "./support/testnet.js";
@@ -16,12 +14,18 @@ const world = relayed({
 const shown = (changes) => changes.map((one) => `${text(one.key)} ${one.expired ? "expired" : text(one.value)}`);
 const heights = (blocks) => blocks.map((block) => Number(block.header.height));
 const upTo = (last) => Array.from({ length: Number(last) }, (_, at) => at + 1);
+const PROVEN = { guarantee: "proven" };
 const everywhere = (change) => world.proxies.forEach(change);
 
-for (const streams of [true, false]) {
-  test(`a watch ${streams ? "streams" : "polls"} every change under its prefix, and frees its calls`, async () => {
-    const [{ ledger, isIdle }, p] = [await world.connect({ streams }), `${streams}/`];
-    const watch = ledger.watch(p);
+for (const [how, streams, guarantee] of [
+  ["awaits", true],
+  ["asks for", false],
+  ["streams", true, "proven"],
+  ["polls", false, "proven"],
+]) {
+  test(`a watch ${how} every change under its prefix, and frees its calls`, async () => {
+    const [{ ledger, isIdle }, p] = [await world.connect({ streams }), `${how}/`];
+    const watch = ledger.watch(p, { guarantee });
     await watch.begin();
     const written = await world.direct.execute([
       op.put(p, "old"),
@@ -35,33 +39,35 @@ for (const streams of [true, false]) {
     const [first] = await take(watch, 1);
     assert.deepEqual([first.height, first.txid], [written.height, written.txid]);
     await until(isIdle);
-    const rest = [`${p} 2`, `${p}b null`, `${p}short 3`, `${p}short expired`];
-    assert.deepEqual(shown([first, ...(await take(watch, 4))]), [`${p}b 1`, ...rest]);
-    assert.equal(watch.mayMissExpiries, false);
+    const rest = [`${p} 2`, `${p}b null`, `${p}short 3`, ...(guarantee ? [] : [`${p}short expired`])];
+    assert.deepEqual(shown([first, ...(await take(watch, rest.length))]), [`${p}b 1`, ...rest]);
     await until(isIdle);
     assert.equal(
       world.proxies.some((proxy) => proxy.calls.includes("Subscribe")),
-      streams,
+      how === "streams",
     );
   });
 }
 
 test("a stream over gRPC-web gives up its one connection when its loop ends", async () => {
   const { height } = await world.direct.put("web", "1");
-  const ledger = await world.net.connect({ endpoints: [world.net.endpoints[0]], transport: grpcWeb({ maxCalls: 1 }) });
-  const stream = ledger.blocks(1);
-  const blocks = [...(await take(stream, 1)), ...(await take(stream, Number(height) - 1))];
-  assert.deepEqual(heights(blocks), upTo(height));
-  assert.equal(text(await ledger.value("web", { guarantee: "proven", atLeast: height })), "1");
+  for (const [streams, guarantee] of [[true, "proven"], []]) {
+    const transport = grpcWeb({ maxCalls: 1, streams });
+    const ledger = await world.net.connect({ endpoints: [world.net.endpoints[0]], transport });
+    const stream = ledger.blocks(1, { guarantee });
+    const blocks = [...(await take(stream, 1)), ...(await take(stream, Number(height) - 1))];
+    assert.deepEqual(heights(blocks), upTo(height));
+    assert.equal(text(await ledger.value("web", { guarantee: "proven", atLeast: height })), "1");
+  }
 });
 
-test("a stream from the past joins the others, and one that rests holds up none", async () => {
+test("a stream of blocks from the past joins the others, and one that rests holds up none", async () => {
   const { ledger, isIdle, calls } = await world.connect();
   const first = await world.direct.put("joined", "a");
   const { height } = await world.direct.put("joined", "b");
-  const resting = ledger.watch("joined", { from: height })[Symbol.asyncIterator]();
+  const resting = ledger.watch("joined", { from: height, ...PROVEN })[Symbol.asyncIterator]();
   await resting.next();
-  const past = ledger.watch("joined", { from: first.height })[Symbol.asyncIterator]();
+  const past = ledger.watch("joined", { from: first.height, ...PROVEN })[Symbol.asyncIterator]();
   assert.deepEqual(shown([(await past.next()).value, (await past.next()).value]), ["joined a", "joined b"]);
   await world.direct.put("joined", "c");
   assert.equal(text((await past.next()).value.value), "c");
@@ -74,12 +80,42 @@ test("a stream from the past joins the others, and one that rests holds up none"
   await until(isIdle);
 });
 
+test("watches share one request, and one that rests holds up none", async () => {
+  const { ledger, isIdle, calls } = await world.connect();
+  const keys = ["shared/a", "shared/b", "shared/c"];
+  const write = (value) => world.direct.execute(keys.map((key) => op.put(key, value)));
+  const { height } = await write("1");
+  const [resting, ...others] = keys.map((key) => ledger.watch(key, { from: height })[Symbol.asyncIterator]());
+  const next = async (watch) => text((await watch.next()).value.value);
+  assert.deepEqual(await Promise.all([resting, ...others].map(next)), ["1", "1", "1"]);
+  await write("2");
+  assert.deepEqual(await Promise.all([resting, ...others].map(next)), ["2", "2", "2"]);
+  const waiting = Promise.all(others.map(next));
+  await until(() => [...calls].filter(({ method }) => method === "ReadPages").length === 1);
+  await write("3");
+  assert.deepEqual([await waiting, await next(resting)], [["3", "3"], "3"]);
+  await Promise.all([resting, ...others].map((watch) => watch.return()));
+  await until(isIdle);
+});
+
+test("a topic's watch has its entries with their authors, also from blocks", async () => {
+  const { height, txid } = await world.direct.execute([op.append("news/other", ""), op.append("news", "a")]);
+  await world.direct.append("news", "b");
+  const found = await take(world.direct.watchTopic("news", { from: height }), 2);
+  assert.deepEqual(
+    found.map(({ place, entry }) => `${place} ${text(entry)}`),
+    ["0 a", "1 b"],
+  );
+  assert.deepEqual([found[0].txid, found[0].sender], [txid, world.net.key.publicKey]);
+  assert.deepEqual(await take(world.direct.watchTopic("news", { from: height, ...PROVEN }), 2), found);
+});
+
 test("a signal and the client's close end a waiting loop", async () => {
   const { ledger, isIdle } = await world.connect();
   const stop = new AbortController();
   const watch = ledger.watch("quiet/", { signal: stop.signal });
   const waiting = take(watch);
-  await until(() => world.proxies.some((proxy) => proxy.calls.includes("Subscribe")));
+  await until(() => world.proxies.some((proxy) => proxy.calls.includes("ReadPages")));
   await assert.rejects(take(watch), InputError);
   stop.abort(new Error("enough"));
   await assert.rejects(waiting, /enough/);
@@ -113,7 +149,7 @@ test("a block without a certificate is held back until a later one proves it", a
     };
   });
   const { ledger } = await world.connect();
-  const watch = ledger.watch("held", { from: a.height });
+  const watch = ledger.watch("held", { from: a.height, ...PROVEN });
   assert.deepEqual(shown(await take(watch, 1)), ["held a"]);
   await assert.rejects(take(watch, 1), { name: "BlocksError", message: /does not follow/, isRemoved: false });
   everywhere(
@@ -155,44 +191,43 @@ test("pruned blocks and silence end a loop with their reason", async () => {
   await assert.rejects(take(ledger.blocks(1)), (error) => error instanceof BlocksError && !error.isRemoved);
 });
 
-test("a watch reports the expiry of a key from before its start, whatever one gateway lists", async () => {
-  const operations = [op.put("ttl/real", ""), op.expire("ttl/real", 1_500), op.put("ttl/lasting", "")];
-  const { height } = await world.direct.execute(operations);
-  const { ledger } = await world.connect();
-  const invent = (page) => {
-    page.entries = [{ key: utf8("ttl/lasting"), height, expiresMs: page.blockTimeMs + 1n }];
-  };
-  world.proxies[0].lies = { ReadLocal: invent, ReadList: ({ page }) => invent(page) };
-  for (const proxy of world.proxies.slice(2)) proxy.before = { ReadLocal: silence, ReadList: silence };
-  const watch = ledger.watch("ttl/", { from: height + 1n });
-  const expired = await take(watch, 1);
-  assert.deepEqual(shown(expired), ["ttl/real expired"]);
-  assert.equal(watch.mayMissExpiries, false);
-
-  // Once the key has left the state, only the earlier blocks know of it.
-  everywhere((proxy) => proxy.reset());
-  const forget = (answer) => Object.assign(answer, { mayLack: true }, { page: { ...answer.page, entries: [] } });
-  everywhere((proxy) => (proxy.lies.ReadList = forget));
-  const again = ledger.watch("ttl/", { from: expired[0].height });
-  assert.deepEqual([await take(again, 1), again.mayMissExpiries], [expired, false]);
-  const hasty = ledger.watch("ttl/", { from: expired[0].height, lookBack: 0 });
-  await hasty.begin();
-  assert.equal(hasty.mayMissExpiries, true);
+test("an expiry arrives in a watch that starts in the past, after the key was written", async () => {
+  const { height } = await world.direct.putFor("ttl/gone", "", 300);
+  await until(async () => (await world.direct.value("ttl/gone")) === null);
+  await world.direct.put("ttl/later", "x");
+  const changes = await take(world.direct.watch("ttl/", { from: height + 1n }), 2);
+  assert.deepEqual(shown(changes), ["ttl/gone expired", "ttl/later x"]);
+  const [block] = await take(world.direct.blocks(changes[0].height), 1);
+  assert.deepEqual(block.changes[0], changes[0]);
+  assert.throws(() => world.direct.watch("ttl/", { lookBack: 0 }), InputError);
 });
 
-test("expiries come in order, and only the last time of a key counts", () => {
-  const [pick, expiries, due] = [picker(7), new Expiries(utf8("")), new Map()];
-  let count = 0;
-  for (let timeMs = 0n; timeMs < 5_000n; timeMs++) {
-    const name = `${pick(0, 1, 2, 3, 4, 5)}${pick(0, 1, 2, 3, 4, 5)}`;
-    const effect = { key: utf8(name), how: pick("put", "expire", "expire"), lastsMs: pick(1n, 5n, 20n, 40n, 9_000n) };
-    const expected = [...due].filter(([, at]) => at <= timeMs).map(([key]) => key);
-    assert.deepEqual(expiries.follow(timeMs, [effect]).map(fromUtf8), expected.sort());
-    for (const key of [...expected, name]) due.delete(key);
-    if (effect.how === "expire") due.set(name, timeMs + effect.lastsMs);
-    count += expected.length;
-  }
-  assert.ok(count > 1_000);
+test("a watch refuses a page without its rows, and passes a liar and a silent gateway", async () => {
+  const { height } = await world.direct.put("kept", "a");
+  const { ledger } = await world.connect();
+  everywhere((proxy) => (proxy.lies.ReadPages = ({ pages }) => pages.forEach((page) => (page.rows = null))));
+  const watch = ledger.watch("kept", { from: height });
+  await assert.rejects(take(watch, 1), { name: "BlocksError", message: /too few members have signed/ });
+  world.proxies[1].before.ReadPages = silence;
+  world.proxies[3].reset();
+  assert.deepEqual(shown(await take(watch, 1)), ["kept a"]);
+});
+
+test("a gateway that repeats an old empty page does not hide a change", async () => {
+  const { ledger } = await world.connect();
+  const watch = ledger.watch("stale");
+  await watch.begin();
+  const waiting = take(watch, 1);
+  let old;
+  everywhere((proxy) => {
+    proxy.lies.ReadPages = (answer) => {
+      old ??= { proxy, answer: { ...answer } };
+      if (old.proxy === proxy) Object.assign(answer, old.answer);
+    };
+  });
+  await until(() => old);
+  await world.direct.put("stale", "new");
+  assert.deepEqual(shown(await waiting), ["stale new"]);
 });
 
 test("a stream goes on through a change of members and the death of its gateway", async () => {
@@ -205,10 +240,11 @@ test("a stream goes on through a change of members and the death of its gateway"
       if (block.changes.some((change) => text(change.key) === "the end")) break;
     }
   })();
+  const watched = take(ledger.watch("the end", { from: 1 }), 1);
   await net.run("--timeout", "60s", "member", "rotate", "--dir", "node2", "--key", "keys/operator.pem");
   await until(async () => (await direct.put("epoch", "")) && seen.at(-1)?.header.epoch === 1n);
   await net.run("testnet", "kill", "node1");
   const { height } = await direct.put("the end", "");
   await following;
-  assert.deepEqual(heights(seen), upTo(height));
+  assert.deepEqual([heights(seen), (await watched)[0].height], [upTo(height), height]);
 });

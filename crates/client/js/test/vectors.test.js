@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { readdir } from "node:fs/promises";
 import { test } from "node:test";
 import * as sdk from "../src/offline.js";
-import { committedOperations, keyEffects, lastWrites } from "../src/streams/effects.js";
-import { Expiries } from "../src/streams/expiries.js";
+import { rowsOfBlock } from "../src/streams/effects.js";
+import { changesOf, entriesOf } from "../src/streams/stream.js";
 import { judgeVectors } from "./support/judge.js";
 import { VECTORS, readVector, vectors } from "./support/samples.js";
 
@@ -25,19 +25,16 @@ test("the judge notices a verifier that accepts everything", async () => {
 
 test("blocks have the effects that effects.json names", async () => {
   const [bytes, text] = [(hex) => new Uint8Array(Buffer.from(hex, "hex")), (some) => Buffer.from(some).toString()];
-  const expiries = new Expiries(new Uint8Array());
   for (const block of await vectors("effects.json")) {
-    const transaction = { app: "kv", payload: bytes(block.payload) };
-    const committed = committedOperations({ transaction, result: { kind: "committed", output: bytes(block.output) } });
-    const effects = keyEffects(committed);
-    const appends = committed.filter(({ operation }) => operation.kind === "append");
+    const transaction = { app: "kv", payload: bytes(block.payload), sender: new Uint8Array(32) };
+    const transactions = [{ transaction, result: { kind: "committed", output: bytes(block.output) } }];
+    const rows = rowsOfBlock({ header: { height: 1n, timeMs: BigInt(block.time_ms) }, transactions });
     assert.deepEqual(
       [
-        expiries.follow(BigInt(block.time_ms), effects).map(text),
-        lastWrites(effects).map(({ key, value }) => [text(key), value && text(value)]),
-        appends.map(({ operation, output }) => [text(operation.topic), Number(output.index), text(operation.entry)]),
+        rows.flatMap(changesOf).map(({ key, value }) => [text(key), value && text(value)]),
+        rows.flatMap(entriesOf).map(({ topic, place, entry }) => [text(topic), Number(place), text(entry)]),
       ],
-      [block.expired, block.changes, block.appended],
+      [block.changes, block.appended],
     );
   }
 });

@@ -5,7 +5,7 @@ The Rust client does the work, in the module `_native`.
 
 from . import _native
 from .aio import AsyncClient
-from .blocks import Block, Blocks, Change, Changes, Entries, Entry
+from .blocks import Appends, Block, Blocks, Change, Changes, Entries, Entry
 from .calls import Call, Calls
 from .changes import (
     AccessChange,
@@ -81,6 +81,9 @@ from .proofs import (
     Proof,
     Receipt,
     RightsProof,
+    Stated,
+    StatedRow,
+    Statement,
     StateProof,
     Verified,
     VerifiedExpiry,
@@ -140,6 +143,7 @@ __all__ = [
     "AgentKey",
     "Append",
     "Appended",
+    "Appends",
     "AsyncClient",
     "AsyncContract",
     "AsyncPendingWrite",
@@ -262,6 +266,9 @@ __all__ = [
     "StateGoneError",
     "StatePath",
     "StateProof",
+    "Stated",
+    "StatedRow",
+    "Statement",
     "StreamIterator",
     "Superseded",
     "TakeRole",

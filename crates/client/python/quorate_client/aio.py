@@ -221,14 +221,14 @@ class AsyncClient(Sealing):
     def history(self, key: str | bytes, *, before: tuple[int, int | None] | None = None, down_to: int = 1) -> KeyHistory:
         """Returns the writes to `key`, newest first, each with its author and time.
 
-        The client finds the writes by scanning all blocks backwards, but not below the height
-        `down_to`. A quorum of members has signed each block, so no gateway can leave out or invent
-        a write. To continue where an earlier call stopped, set `before` to the `height` and `index`
+        f + 1 members sign the writes, so no gateway can leave one out or invent one. The client needs only
+        the right to read the key. It reads no block below the height `down_to`.
+
+        To continue where an earlier call stopped, set `before` to the `height` and `index`
         of the last write that you received. If the gateways have pruned older blocks, the history ends
         there, sets its `is_cut_short`, and issues an `IncompleteWarning`.
         """
-        check_number(down_to, "down_to")
-        return KeyHistory(self._link, key_bytes(key), before, down_to)
+        return KeyHistory(self._link, "kv", key_bytes(key), before, down_to)
 
     def topic_history(self, topic: str | bytes, *, before: int | None = None) -> TopicHistory:
         """Returns the entries of `topic`, newest first, each with its author and time.

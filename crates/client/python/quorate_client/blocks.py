@@ -5,12 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-import warnings
 from dataclasses import dataclass, field
 from typing import Any, Self, TypeVar
 
 from . import _native
-from .errors import BlocksError, IncompleteWarning, QuorateError
+from .errors import BlocksError, QuorateError
 from .link import Link
 from .streams import Stream
 from .transaction import Operation, Output, Result, SignedTransaction
@@ -29,8 +28,7 @@ class Change:
 
     `txid` identifies the committed transaction that made the change, and `index` is that
     transaction's zero-based position in the block. If the key expired, `expired` is true, `txid` is
-    empty and `index` is -1. `unproven` is `["*"]` if the expiry time was set before the stream's first
-    block, and is the word of so few gateways that all of them may lie.
+    empty and `index` is -1. `unproven` is always empty.
     """
 
     key: bytes
@@ -147,37 +145,23 @@ class Following(Stream[_Item]):
 
 
 class _Watch(Following[_Item]):
-    def __init__(self, link: Link, prefix: bytes | None, start: int | None, look_back: int | None) -> None:
+    def __init__(self, link: Link, start: int | None, is_proven: bool) -> None:
         super().__init__(link, start)
-        self._prefix, self._look_back = prefix, look_back
-        self._may_miss = self._is_hearsay = False
-
-    @property
-    def may_miss_expiries(self) -> bool:
-        """Whether the stream may miss the expiry of a key that was set before its first block.
-
-        The answer is final once the stream has delivered something.
-        """
-        return self._may_miss
-
-    @property
-    def unproven(self) -> list[str]:
-        """`["completeness"]` if the stream may miss an expiry, or the gateways could hide one."""
-        return [COMPLETENESS] if self._may_miss or self._is_hearsay else []
-
-    def _open(self, connection: _native.Connection) -> _native.Stream:
-        return _native.Stream.watch(connection, self._prefix, self._start or 1, self._look_back)
+        self._is_proven = is_proven
 
     def _accept(self, page: Any) -> None:
-        items, self._start, gap, self._is_hearsay = page
+        items, self._start = page
         self._found.extend(items)
-        if gap and not self._may_miss:
-            self._may_miss = True
-            if self._look_back != 0:
-                warnings.warn(f"{gap}; `look_back` sets how many earlier blocks it reads", IncompleteWarning, stacklevel=1)
 
 
-class Blocks(_Watch[Block]):
+class _WithExpiries(_Watch[_Item]):
+    @property
+    def unproven(self) -> list[str]:
+        """`["completeness"]` with the guarantee `proven`, which shows no expiries."""
+        return [COMPLETENESS] if self._is_proven else []
+
+
+class Blocks(_WithExpiries[Block]):
     """A stream of blocks without gaps or repetitions, whatever the gateways do. Use `async for`.
 
     The client checks that each block links to the previous one, and that a quorum signed the block
@@ -185,13 +169,37 @@ class Blocks(_Watch[Block]):
     the client moves to a faster one within seconds.
     """
 
+    def _open(self, connection: _native.Connection) -> _native.Stream:
+        return _native.Stream.blocks(connection, self._start or 1, self._is_proven)
 
-class Changes(_Watch[tuple[int, Change]]):
+
+class Changes(_WithExpiries[tuple[int, Change]]):
     """A stream of key changes, each with the height of its block. Use `async for`.
 
     Like `Blocks`, this stream has no gaps or repetitions. After a `BlocksError`, the caller can
     keep reading from it.
     """
+
+    def __init__(self, link: Link, contract: str | None, prefix: bytes, start: int | None, is_proven: bool) -> None:
+        super().__init__(link, start, is_proven)
+        self._contract, self._prefix = contract, prefix
+
+    def _open(self, connection: _native.Connection) -> _native.Stream:
+        return _native.Stream.watch(connection, self._contract, self._prefix, self._start or 1, self._is_proven)
+
+
+class Appends(_Watch[Entry]):
+    """A stream of a topic's new entries, without gaps or repetitions. Use `async for`.
+
+    After a `BlocksError`, the caller can keep reading from it.
+    """
+
+    def __init__(self, link: Link, topic: bytes, start: int | None, is_proven: bool) -> None:
+        super().__init__(link, start, is_proven)
+        self._topic = topic
+
+    def _open(self, connection: _native.Connection) -> _native.Stream:
+        return _native.Stream.appends(connection, self._topic, self._start or 1, self._is_proven)
 
 
 class Entries(Stream[Entry]):

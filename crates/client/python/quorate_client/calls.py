@@ -1,4 +1,4 @@
-"""Streams the calls of one contract from verified blocks."""
+"""Streams the calls of one contract."""
 
 from __future__ import annotations
 
@@ -40,12 +40,12 @@ class Calls(Following[Call]):
     After a `BlocksError`, the caller can keep reading from it.
     """
 
-    def __init__(self, link: Link, name: str, start: int | None, failed: bool) -> None:
+    def __init__(self, link: Link, name: str, start: int | None, failed: bool, is_proven: bool) -> None:
         super().__init__(link, start)
-        self._name, self._failed, self._last = name, failed, (0, 0)
+        self._name, self._failed, self._is_proven, self._last = name, failed, is_proven, (0, 0)
 
     def _open(self, connection: _native.Connection) -> _native.Stream:
-        return _native.Stream.calls(connection, self._name, max(self._start or 1, self._last[0]), self._failed)
+        return _native.Stream.calls(connection, self._name, max(self._start or 1, self._last[0]), self._failed, self._is_proven)
 
     def _accept(self, page: tuple[Call, ...]) -> None:
         # A stream that opens again repeats the beginning of its last block.

@@ -67,6 +67,13 @@ def is_local(guarantee: str) -> bool:
     return guarantee == "local"
 
 
+def is_proven(guarantee: str) -> bool:
+    """Checks the guarantee of a watch."""
+    if guarantee not in ("current", "proven"):
+        raise InputError(f"the guarantee must be 'current' or 'proven', not {guarantee!r}")
+    return guarantee == "proven"
+
+
 def transaction_id(txid: str | bytes) -> bytes:
     """Returns a transaction id as bytes. Also accepts the hex form that the command line prints."""
     try:

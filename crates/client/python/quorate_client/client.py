@@ -30,7 +30,7 @@ from .streams import StreamIterator
 from .transaction import Operation, SignedTransaction
 from .trust import Trust
 from .unproven import Statuses
-from .values import Guarantee, ListGuarantee, LocalValue, ProvenValue
+from .values import Guarantee, ListGuarantee, LocalValue, ProvenValue, WatchGuarantee
 from .waiting import check_may_wait, run
 from .write_queue import WriteQueue, queues_of
 from .writer import Writer
@@ -235,15 +235,21 @@ class Client:
         finally:
             run(held.give_back())
 
-    def blocks(self, start: int = 1, *, look_back: int | None = None) -> StreamIterator[Block]:
+    def blocks(self, start: int = 1, *, guarantee: WatchGuarantee = "current") -> StreamIterator[Block]:
         """See `AsyncClient.blocks`."""
-        return StreamIterator(self._client.blocks(start, look_back=look_back))
+        return StreamIterator(self._client.blocks(start, guarantee=guarantee))
 
     def watch(
-        self, prefix: str | bytes = b"", start: int | None = None, *, look_back: int | None = None
+        self, prefix: str | bytes = b"", start: int | None = None, *, guarantee: WatchGuarantee = "current"
     ) -> StreamIterator[tuple[int, Change]]:
         """See `AsyncClient.watch`."""
-        return StreamIterator(run(self._client.watch(prefix, start, look_back=look_back).begin()))
+        return StreamIterator(run(self._client.watch(prefix, start, guarantee=guarantee).begin()))
+
+    def watch_topic(
+        self, topic: str | bytes, start: int | None = None, *, guarantee: WatchGuarantee = "current"
+    ) -> StreamIterator[Entry]:
+        """See `AsyncClient.watch_topic`."""
+        return StreamIterator(run(self._client.watch_topic(topic, start, guarantee=guarantee).begin()))
 
     def history(
         self, key: str | bytes, *, before: tuple[int, int | None] | None = None, down_to: int = 1

@@ -6,11 +6,13 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from . import _native
+from .blocks import Change, Changes
 from .calls import Call, Calls
 from .changes import LedgerChange, checked
-from .checks import as_bytes, check_contract, counted, is_local, key_bytes, time_limit
+from .checks import as_bytes, check_contract, counted, is_local, is_proven, key_bytes, time_limit
 from .errors import InputError
 from .helptext import documented_like
+from .history import KeyHistory, PastWrite
 from .listing import Items, items_of
 from .modules import ContractRecord
 from .outcome import Committed, Outcome
@@ -19,7 +21,7 @@ from .proofs import StateProof
 from .queries import QueryAnswer
 from .registry import Registry
 from .streams import StreamIterator
-from .values import ListGuarantee
+from .values import ListGuarantee, WatchGuarantee
 from .waiting import run
 
 
@@ -86,16 +88,30 @@ class AsyncContract:
         asked = as_bytes(prefix, "the prefix"), counted(at_least, "at_least"), is_local(guarantee)
         return items_of(await self._link.result(_native.contract_keys(self._link.connection, self.name, *asked)))
 
-    def watch(self, start: int | None = None, *, failed: bool = False) -> Calls:
+    def watch(self, start: int | None = None, *, failed: bool = False, guarantee: WatchGuarantee = "current") -> Calls:
         """Streams the contract's committed calls from the block at `start` on; by default, from the next new block.
 
         It shows only the transactions that name this contract, and no messages from other contracts.
-        A watch reads whole blocks. So on a private ledger, the key needs the right to read all
-        applications. The right to call is not enough.
+        On a private ledger, the key needs the right to read all keys of the contract. The right to call is not enough.
 
-        failed: Also yield the calls that have failed, and so changed nothing.
+        failed: Also yield the calls that have failed, and so changed nothing. That needs the right to read everything.
+        guarantee: See the client's `watch`.
         """
-        return Calls(self._link, self.name, counted(start, "the first height"), bool(failed))
+        return Calls(self._link, self.name, counted(start, "the first height"), bool(failed), is_proven(guarantee))
+
+    def watch_keys(self, prefix: str | bytes = b"", start: int | None = None) -> Changes:
+        """Streams the writes to the contract's keys with this prefix, like the client's `watch`.
+
+        That includes the writes for messages from other contracts.
+        """
+        return Changes(self._link, self.name, as_bytes(prefix, "the prefix"), counted(start, "the first height"), False)
+
+    def history(self, key: str | bytes, *, before: tuple[int, int | None] | None = None, down_to: int = 1) -> KeyHistory:
+        """Returns the writes to one of the contract's keys, like the client's `history`.
+
+        Members know those since their upgrade to release 0.5.
+        """
+        return KeyHistory(self._link, self.name, key_bytes(key), before, down_to)
 
     async def record(self) -> ContractRecord | None:
         """The contract's record, with a proof. `None` if the ledger has no such contract."""
@@ -148,9 +164,21 @@ class Contract:
         """See `AsyncContract.keys`."""
         return run(self._contract.keys(prefix, at_least=at_least, guarantee=guarantee))
 
-    def watch(self, start: int | None = None, *, failed: bool = False) -> StreamIterator[Call]:
+    def watch(
+        self, start: int | None = None, *, failed: bool = False, guarantee: WatchGuarantee = "current"
+    ) -> StreamIterator[Call]:
         """See `AsyncContract.watch`."""
-        return StreamIterator(run(self._contract.watch(start, failed=failed).begin()))
+        return StreamIterator(run(self._contract.watch(start, failed=failed, guarantee=guarantee).begin()))
+
+    def watch_keys(self, prefix: str | bytes = b"", start: int | None = None) -> StreamIterator[tuple[int, Change]]:
+        """See `AsyncContract.watch_keys`."""
+        return StreamIterator(run(self._contract.watch_keys(prefix, start).begin()))
+
+    def history(
+        self, key: str | bytes, *, before: tuple[int, int | None] | None = None, down_to: int = 1
+    ) -> StreamIterator[PastWrite]:
+        """See `AsyncContract.history`."""
+        return StreamIterator(self._contract.history(key, before=before, down_to=down_to))
 
     def record(self) -> ContractRecord | None:
         """See `AsyncContract.record`."""

@@ -97,7 +97,7 @@ class ReadDeniedError(ClientError):
 
 
 class BlocksError(QuorateError):
-    """Raised if no gateway sends valid blocks. If one has sent a false block, the error is a `ProofError` instead.
+    """Raised if no gateway sends a stream's next block, or its changes. A false answer raises `ProofError` instead.
 
     `is_removed` says that no gateway that answers has the next block, and that f + 1 of them, or all
     that the client knows, have pruned it. `code` is then Q0509. `removed_by` counts the gateways that
@@ -122,4 +122,4 @@ class LayoutError(QuorateError, ValueError):
 
 
 class IncompleteWarning(RuntimeWarning):
-    """Warns that a history lacks old writes, or that a stream may miss expiries."""
+    """Warns that a history lacks old writes."""

@@ -11,8 +11,7 @@ from pathlib import Path
 from . import _native
 from .errors import QuorateError, without_secrets
 
-# One more than any such file may have.
-_TOO_MANY_BYTES = (16 << 20) + 1
+_MAX_BYTES = 16 << 20
 # The secret bytes of a key alone, in hex or Base64.
 _BARE = re.compile(r"(?:0x)?[\da-f]{64,}|[\w+/-]{43,}==?|[\w-]{43}", re.IGNORECASE)
 
@@ -26,14 +25,14 @@ def checked_path(path: str | Path) -> str:
     return text
 
 
-def read_text(path: str | Path, error: Callable[[str], QuorateError]) -> str:
+def read_text(path: str | Path, error: Callable[[str], QuorateError], most: int = _MAX_BYTES) -> str:
     with open(checked_path(path), "rb") as file:
-        return text_from(file.read(_TOO_MANY_BYTES), lambda why: error(f"{path}: {why}"))
+        return text_from(file.read(most + 1), lambda why: error(f"{path}: {why}"), most)
 
 
-def text_from(data: str | bytes, error: Callable[[str], QuorateError]) -> str:
+def text_from(data: str | bytes, error: Callable[[str], QuorateError], most: int = _MAX_BYTES) -> str:
     """Decodes the contents of a file, whichever editor has saved it."""
     try:
-        return _native.text(data.encode() if isinstance(data, str) else bytes(memoryview(data)))
+        return _native.text(data.encode() if isinstance(data, str) else bytes(memoryview(data)), most)
     except (TypeError, ValueError) as why:
         raise error(str(why)) from None

@@ -17,7 +17,7 @@ from .unproven import COMPLETENESS, Reported
 
 @dataclass(frozen=True)
 class PastWrite:
-    """One write of a key or a topic, proven by a certified block.
+    """One write of a key or a topic.
 
     - `how`: the kind of write: `put`, `put-if-absent`, `cas`, `delete`, `expire` or `append`.
     - `value`: the new value or topic entry; `None` if the key was deleted or has expired.
@@ -105,17 +105,18 @@ def _place(before: tuple[int, int | None]) -> tuple[int, int | None]:
 
 
 class KeyHistory(History):
-    """The writes of one key, found by scanning the blocks backwards.
+    """The writes of one key.
 
-    `complete_from` is the lowest block height that the scan has reached so far.
+    `complete_from` is the lowest block height that the history has reached so far.
     """
 
-    def __init__(self, link: Link, key: bytes, before: tuple[int, int | None] | None, down_to: int) -> None:
+    def __init__(self, link: Link, app: str, key: bytes, before: tuple[int, int | None] | None, down_to: int) -> None:
+        check_number(down_to, "down_to")
         super().__init__(link, "block", max(down_to, 1))
-        self._key, self._before = key, None if before is None else _place(before)
+        self._app, self._key, self._before = app, key, None if before is None else _place(before)
 
     def _open(self, connection: _native.Connection) -> _native.Stream:
-        return _native.Stream.history(connection, self._key, self._before, self._lowest)
+        return _native.Stream.history(connection, self._app, self._key, self._before, self._lowest)
 
     def _go_on_before(self, write: PastWrite) -> None:
         self._before = write.height, write.index

@@ -15,6 +15,9 @@ from .sealed import Kind, ledger_ids
 from .transaction import Free, Lease, Result, SignedTransaction
 from .trust import Certificate, Handover, Header, ProvenState, Trust, root_of
 
+# A statement may have 32 MiB of rows, in hex.
+_MAX_BYTES = 80 << 20
+
 
 def _unreadable(why: str) -> ProofError:
     return ProofError(why)._coded(UNREADABLE_PROOF)
@@ -27,12 +30,12 @@ class _Portable:
 
         Also accepts the file after an editor or JSON tool has reformatted it. Call `verify` to check the proof.
         """
-        return cls.from_json(read_text(path, _unreadable))
+        return cls.from_json(read_text(path, _unreadable, _MAX_BYTES))
 
     @classmethod
     def from_json(cls, text: str | bytes) -> Self:
         """Parses the text of such a file."""
-        if not isinstance(proof := _native.proof_from_json(text_from(text, _unreadable)), cls):
+        if not isinstance(proof := _native.proof_from_json(text_from(text, _unreadable, _MAX_BYTES)), cls):
             kind = type(proof).__name__
             raise _unreadable(f"this is no {cls.__name__}, but another proof: read it as {kind}, or with `read_proof`")
         return proof
@@ -191,9 +194,73 @@ class RightsProof(_WithHandovers):
         return root_of(trust).verify(self, ())
 
 
-Proof = Union[Receipt, Expiry, StateProof, RightsProof, Disclosure]
+@dataclass(frozen=True)
+class StatedRow:
+    """One row of `Stated`. A field is `None` if the statement does not have it.
+
+    - `name`: the key, topic or lease.
+    - `value`: the value, entry or output. For a list of topics or leases, the encoded leaf.
+    - `event`: `put`, `put-if-absent`, `cas`, `delete`, `lifetime` or `append`. For a query, `committed` or `failed`.
+    - `height`, `index`, `time_ms`: the transaction's block, its position there, and the block's time.
+    - `expires_ms`: when the key expires.
+    """
+
+    name: bytes
+    value: bytes | None
+    event: str | None
+    height: int | None
+    index: int | None
+    time_ms: int | None
+    txid: bytes | None
+    sender: bytes | None
+    expires_ms: int | None
+
+
+@dataclass(frozen=True)
+class Stated:
+    """What the members `signed_by` have stated for the block at `height`. Check its subject and its bounds.
+
+    - `kind`: `keys`, `topics` or `leases` for a list; `entries` of a topic; `query`; `history` or `value` of a key.
+    - `app`: the application or contract. Empty for the ledger's own records.
+    - `name`: the prefix of a list, the topic, the request of a query, or the key.
+    - `start`: the name at which a list begins, if it leaves out earlier ones.
+    - `rest`: the name with which a list goes on, if it has ended at a limit.
+    - `first`: the first block of a history, or the index of the first entry.
+    - `until_ms`: for a value, the time of the next block, if the statement has it.
+    - `rows`: all rows within these bounds. A query has one, and so has a value unless the key was absent.
+    """
+
+    kind: str
+    app: str
+    name: bytes
+    height: int
+    time_ms: int
+    start: bytes | None
+    rest: bytes | None
+    first: int | None
+    until_ms: int | None
+    rows: tuple[StatedRow, ...]
+    signed_by: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Statement(_Portable):
+    """A list, query, history or past value that a quorum has signed with its transport keys. It has no Merkle proof."""
+
+    text: str = field(repr=False)
+
+    def verify(self, trust: Trust) -> Stated:
+        """Checks the statement. Raises `ProofError` if a check fails."""
+        return root_of(trust).verify(self, ())
+
+    def to_json(self) -> str:
+        """The text of a file, which `from_json` reads."""
+        return self.text
+
+
+Proof = Union[Receipt, Expiry, StateProof, RightsProof, Disclosure, Statement]
 
 
 def read_proof(path: str | pathlib.Path) -> Proof:
     """Reads a proof of any kind that `quorate receipt verify` takes. Call its `verify` to check it."""
-    return _native.proof_from_json(read_text(path, _unreadable))
+    return _native.proof_from_json(read_text(path, _unreadable, _MAX_BYTES))

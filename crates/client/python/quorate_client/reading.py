@@ -9,8 +9,8 @@ import time
 from collections.abc import Iterable
 
 from . import _native
-from .blocks import Block, Blocks, Changes, Entries, Entry
-from .checks import as_bytes, check_number, counted, is_local, key_bytes, time_limit, topic_bytes
+from .blocks import Appends, Block, Blocks, Changes, Entries, Entry
+from .checks import as_bytes, check_number, counted, is_local, is_proven, key_bytes, time_limit, topic_bytes
 from .errors import InputError
 from .link import Link
 from .listing import Items, Listing, items_of, listing_of
@@ -18,7 +18,7 @@ from .proofs import Expiry, StateProof
 from .transaction import SignedTransaction
 from .trust import Trust
 from .unproven import Statuses
-from .values import Guarantee, ListGuarantee, LocalValue, ProvenValue
+from .values import Guarantee, ListGuarantee, LocalValue, ProvenValue, WatchGuarantee
 
 
 class Reading:
@@ -171,24 +171,30 @@ class Reading:
         check_number(height, "the height")
         return await self._link.result(_native.block(self._link.connection, height))
 
-    def blocks(self, start: int = 1, *, look_back: int | None = None) -> Blocks:
+    def blocks(self, start: int = 1, *, guarantee: WatchGuarantee = "current") -> Blocks:
         """Streams every block, beginning at height `start`.
 
         The stream yields existing blocks immediately, and new blocks as they are committed.
-        `Block.expired` lists the keys that expired. See `watch` for `look_back`, and for when that
-        list can lack a key.
-        """
-        return Blocks(self._link, None, counted(start, "the first height"), counted(look_back, "look_back"))
+        `Block.expired` lists the keys that expired, which f + 1 members sign.
 
-    def watch(self, prefix: str | bytes = b"", start: int | None = None, *, look_back: int | None = None) -> Changes:
-        """Streams the changes to keys that begin with `prefix`, each with its block's height.
+        guarantee: `proven` needs only one gateway, and leaves `Block.expired` empty.
+        """
+        return Blocks(self._link, counted(start, "the first height"), is_proven(guarantee))
+
+    def watch(self, prefix: str | bytes = b"", start: int | None = None, *, guarantee: WatchGuarantee = "current") -> Changes:
+        """Streams the writes, deletions and expiries of keys that begin with `prefix`, each with its block's height.
 
         The stream begins with the block at the height `start`; by default, with the next new block.
+        f + 1 members sign the changes, so the client needs only the right to read these keys.
 
-        If keys may have expired and left the state since `start`, the stream first reads `look_back`
-        earlier blocks: by default up to 4,096, or 32 MiB. If those do not reach back to block
-        1, its `may_miss_expiries` becomes true, and it issues an `IncompleteWarning` unless
-        `look_back` is 0.
+        guarantee: `proven` takes the changes from whole blocks, which one gateway proves. That works with an archive,
+            and with nodes of release 0.4. But it needs the right to read everything, and shows no expiries.
         """
-        limits = counted(start, "the first height"), counted(look_back, "look_back")
-        return Changes(self._link, as_bytes(prefix, "the prefix"), *limits)
+        return Changes(self._link, None, as_bytes(prefix, "the prefix"), counted(start, "the first height"), is_proven(guarantee))
+
+    def watch_topic(self, topic: str | bytes, start: int | None = None, *, guarantee: WatchGuarantee = "current") -> Appends:
+        """Streams a topic's entries from the block at the height `start` on; by default, from the next new block.
+
+        See `watch` for `guarantee`.
+        """
+        return Appends(self._link, topic_bytes(topic), counted(start, "the first height"), is_proven(guarantee))

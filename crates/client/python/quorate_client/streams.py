@@ -115,13 +115,8 @@ class StreamIterator(Iterator[_Item]):
 
     @property
     def unproven(self) -> list[str]:
-        """`["completeness"]` if a gateway could have withheld an item. Items have an `unproven` of their own."""
+        """`["completeness"]` if items may be missing. Items have an `unproven` of their own."""
         return getattr(self._stream, "unproven", [])
-
-    @property
-    def may_miss_expiries(self) -> bool:
-        """For a watch or a stream of blocks: whether it may miss the expiry of a key that was set before its start."""
-        return bool(getattr(self._stream, "may_miss_expiries", False))
 
     @property
     def is_cut_short(self) -> bool:

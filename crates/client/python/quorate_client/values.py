@@ -13,6 +13,8 @@ from .unproven import Reported
 Guarantee = Literal["current", "proven", "local"]
 # Members sign a `current` list or query. `agreed` is another name for that.
 ListGuarantee = Literal["current", "agreed", "local"]
+# Members sign the changes of a `current` watch. A `proven` one takes them from whole blocks.
+WatchGuarantee = Literal["current", "proven"]
 
 
 @dataclass(frozen=True)

@@ -74,9 +74,6 @@ impl Failure {
         {
             raised.class = "BlocksError";
             raised.message.insert_str(0, "no gateway sends the next block: ");
-            if raised.missing_right.take().is_some() {
-                raised.message += "; a watch reads whole blocks, so an operator must run: quorate role allow ROLE read --all-apps";
-            }
             let has_pruned = |cause: &&quorate_client::Cause| cause.reason.code() == ErrorCode::Pruned;
             raised.removed_by = error.causes().iter().filter(has_pruned).count() as u64;
             raised.first_kept = error.first_kept();

@@ -127,10 +127,10 @@ fn fail_code(reason: u8) -> &'static str {
     ErrorCode::from(FailReason::from_code(reason).unwrap_or(FailReason::Application)).code()
 }
 
-/// Decodes a text file. Raises `ValueError`.
+/// Decodes a text file of at `most` bytes. Raises `ValueError`.
 #[pyfunction]
-fn text(bytes: &[u8]) -> PyResult<String> {
-    let text = text_file::read_from(bytes, text_file::MAX_BYTES);
+fn text(bytes: &[u8], most: u64) -> PyResult<String> {
+    let text = text_file::read_from(bytes, most);
     text.map_err(|error| pyo3::exceptions::PyValueError::new_err(error.to_string()))
 }
 

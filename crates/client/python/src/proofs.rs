@@ -4,7 +4,9 @@ use crate::convert::{Any, FromPy, ToPy, argument, class, from_py, new, unknown};
 use crate::failure::Failure;
 use pyo3::prelude::*;
 use quorate_client::sealed::Disclosure;
-use quorate_client::{Expiry, KeyProof, ProvenState, Receipt, StateProof, TrustRoot, genesis_file};
+use quorate_client::{
+    Expiry, KeyProof, ProvenState, Receipt, StateProof, Stated, StatedRow, Statement, TrustRoot, genesis_file,
+};
 use quorate_proof::{ProofFile, ReadMark, Subject};
 use quorate_types::{BlockCertificate, Epoch, ErrorCode, Handover, LedgerId, MemberSet};
 use std::sync::Arc;
@@ -165,8 +167,50 @@ impl Root {
                     shown.sealed_on
                 )
             }
+            ProofFile::Statement(statement) => {
+                let verified = py.detach(|| statement.verify(root)).map_err(Failure::invalid)?;
+                let Stated { kind, app, name, height, time, from, rest, first, until, rows, .. } =
+                    verified.stated;
+                let rows = Vec::from_iter(rows.into_iter().map(Row));
+                new!(
+                    py,
+                    "Stated",
+                    kind,
+                    app,
+                    name,
+                    height,
+                    time,
+                    from,
+                    rest,
+                    first,
+                    until,
+                    rows,
+                    verified.signed_by
+                )
+            }
             other => Err(unknown(&other)),
         }
+    }
+}
+
+struct Row(StatedRow);
+
+impl ToPy for Row {
+    fn to_py<'py>(&self, py: Python<'py>) -> PyResult<Any<'py>> {
+        let row = &self.0;
+        new!(
+            py,
+            "StatedRow",
+            row.name,
+            row.value,
+            row.event,
+            row.height,
+            row.index,
+            row.time,
+            row.id,
+            row.sender,
+            row.expires
+        )
     }
 }
 
@@ -181,6 +225,11 @@ impl FromPy for ProofFile {
             Self::State(from_py(value)?)
         } else if value.is_instance(class!(py, "RightsProof"))? {
             Self::Key(from_py(value)?)
+        } else if value.is_instance(class!(py, "Statement"))? {
+            Self::Statement(
+                Statement::from_json(&value.getattr("text")?.extract::<String>()?)
+                    .map_err(Failure::invalid)?,
+            )
         } else {
             Self::Disclosure(from_py(value)?)
         })
@@ -197,6 +246,7 @@ fn proof_from_json<'py>(py: Python<'py>, text: &str) -> PyResult<Any<'py>> {
         ProofFile::State(proof) => proof.to_py(py),
         ProofFile::Key(proof) => proof.to_py(py),
         ProofFile::Disclosure(proof) => proof.to_py(py),
+        ProofFile::Statement(_) => new!(py, "Statement", text),
         other => Err(unknown(&other)),
     }
 }

@@ -11,7 +11,6 @@ use quorate_client::{
     VerifiedBlock,
 };
 use quorate_types::ErrorCode;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 exports!(get_local, get_proven, get_current, value, prove, keys, items, topics, block, newest, contract_get,
@@ -43,9 +42,9 @@ impl ToPy for ProvenRead {
 }
 
 /// A block, and the keys that expired before it.
-pub(crate) struct Block<C>(pub(crate) Arc<VerifiedBlock>, pub(crate) Vec<C>);
+pub(crate) struct Block(pub(crate) VerifiedBlock, pub(crate) Vec<Change>);
 
-impl<C: ToPy> ToPy for Block<C> {
+impl ToPy for Block {
     fn to_py<'py>(&self, py: Python<'py>) -> PyResult<Any<'py>> {
         let signers = self.0.certificate.as_ref().map(|(_, signers)| signers.clone()).unwrap_or_default();
         new!(py, "Block", self.0.header, self.0.transactions, signers, self.1)
@@ -142,7 +141,7 @@ fn block(connection: &Connection, height: u64) -> PyResult<Call> {
             Err(error @ ClientError::NotFound(_)) => {
                 Err(Failure::new("TooOldError", ErrorCode::NotFound, error))
             }
-            block => Ok(Block::<Change>(Arc::new(block?), Vec::new())),
+            block => Ok(Block(block?, Vec::new())),
         }
     })
 }

@@ -3,15 +3,15 @@
 
 use crate::call::Call;
 use crate::connection::{Connection, OfProcess};
-use crate::convert::{Any, Boxed, ToPy, marked, new};
+use crate::convert::{Any, Boxed, ToPy, marked, new, unknown};
 use crate::failure::Failure;
 use crate::reads::Block;
-use crate::records::Marked;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use pyo3::prelude::*;
 use quorate_client::{
-    Calls, Change, Changes, Client, ClientError, KeyHistory, ProvenEntries, TopicEntry, TopicHistory, v1,
+    Blocks, By, Calls, Change, Changes, Client, ClientError, Event, KeyHistory, ProvenEntries, Row, Selector,
+    TopicEntry, TopicHistory, VerifiedBlock, Watch, v1,
 };
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -27,48 +27,82 @@ trait Source: Send {
     fn page(&mut self) -> BoxFuture<'_, Result<Boxed, Failure>>;
 }
 
-struct Watch {
-    changes: Changes,
-    is_of_blocks: bool,
-    /// The marks of an expiry. Few gateways could all lie about the times that were set before the first block.
-    unproven: &'static [&'static str],
-}
-
-impl Watch {
-    fn mark(&self, change: Change) -> Marked<Change> {
-        let unproven = if change.is_expiry() { self.unproven } else { &[] };
-        Marked(change, unproven)
+/// A page has the items, and the next height. It may have no item, so that Python keeps up with the place of a quiet
+/// watch.
+impl Source for Changes {
+    fn page(&mut self) -> BoxFuture<'_, Result<Boxed, Failure>> {
+        Box::pin(async {
+            let (mut items, mut block) = (Vec::new(), self.next_block().await.map_err(Failure::of_stream)?);
+            loop {
+                items.extend(block.changes.into_iter().map(|(change, _)| (block.height, change)));
+                match (items.len() < PAGE).then(|| self.next_block().now_or_never()) {
+                    Some(Some(Ok(next))) => block = next,
+                    _ => return Ok(Box::new((items, block.height + 1)) as Boxed),
+                }
+            }
+        })
     }
 }
 
-/// A page has the items, the next height, the words for a gap in the expiries, and whether these are hearsay. It may
-/// have no item, so that Python keeps up with the place of a quiet watch.
-impl Source for Watch {
+/// The new entries of a topic. Its pages are like those of [`Changes`].
+struct Appends(Watch);
+
+struct Appended(Row);
+
+impl ToPy for Appended {
+    fn to_py<'py>(&self, py: Python<'py>) -> PyResult<Any<'py>> {
+        let Row { height, by: Some(By { id, sender, .. }), event: Event::Appended { index, entry }, .. } =
+            &self.0
+        else {
+            return Err(unknown(&self.0));
+        };
+        new!(py, "Entry", self.0.name().to_vec(), *index, *entry, *id, *height, *sender)
+    }
+}
+
+impl Source for Appends {
     fn page(&mut self) -> BoxFuture<'_, Result<Boxed, Failure>> {
         Box::pin(async {
-            let gap = self.changes.expiry_gap().await.map_err(Failure::of_stream)?.map(|gap| gap.to_string());
-            let (mut items, mut next, mut size) = (Vec::<Boxed>::new(), 0, 0);
-            while size < PAGE {
-                let block = match items.is_empty() {
-                    true => Some(self.changes.next_whole_block().await.map_err(Failure::of_stream)?),
-                    false => self.changes.next_whole_block().now_or_never().and_then(Result::ok),
-                };
-                let Some((block, changes)) = block else { break };
-                let height = block.header.height.get();
-                next = height + 1;
-                if self.is_of_blocks {
-                    size += PAGE / 16 + block.transactions.len() + changes.len();
-                    let expired =
-                        changes.into_iter().filter(Change::is_expiry).map(|change| self.mark(change));
-                    items.push(Box::new(Block(block, expired.collect())));
-                } else {
-                    size += PAGE / 64 + changes.len();
-                    items.extend(
-                        changes.into_iter().map(|change| Box::new((height, self.mark(change))) as Boxed),
-                    );
-                }
+            let block = self.0.next().await.map_err(Failure::of_stream)?;
+            Ok(Box::new((Vec::from_iter(block.rows.into_iter().map(Appended)), block.height + 1)) as Boxed)
+        })
+    }
+}
+
+/// Whole blocks, each with the keys that have expired in it. Its pages are like those of [`Changes`].
+struct WholeBlocks {
+    blocks: Blocks,
+    /// `None` for a `proven` stream.
+    expiries: Option<Watch>,
+    /// The blocks whose expiries have yet to arrive.
+    found: Vec<VerifiedBlock>,
+}
+
+impl Source for WholeBlocks {
+    fn page(&mut self) -> BoxFuture<'_, Result<Boxed, Failure>> {
+        Box::pin(async {
+            if self.found.is_empty() {
+                self.found.push(self.blocks.next().await.map_err(Failure::of_stream)?);
             }
-            Ok(Box::new((items, next, gap, !self.unproven.is_empty())) as Boxed)
+            while self.found.iter().map(|block| PAGE / 16 + block.transactions.len()).sum::<usize>() < PAGE
+                && let Some(Ok(block)) = self.blocks.next().now_or_never()
+            {
+                self.found.push(block);
+            }
+            let last = self.found.last().map_or(0, |block| block.header.height.get());
+            let mut expired = match &mut self.expiries {
+                Some(expiries) => expiries.through(last).await.map_err(Failure::of_stream)?,
+                None => Vec::new(),
+            }
+            .into_iter()
+            .peekable();
+            let blocks = self.found.drain(..).map(|block| {
+                let own =
+                    std::iter::from_fn(|| expired.next_if(|row| row.height == block.header.height.get()));
+                let own = own.map(Change::from).collect();
+                Block(block, own)
+            });
+            Ok(Box::new((Vec::from_iter(blocks), last + 1)) as Boxed)
         })
     }
 }
@@ -170,28 +204,52 @@ impl Stream {
 
 #[pymethods]
 impl Stream {
-    /// Streams the changes under `prefix`, or without one whole blocks.
+    #[staticmethod]
+    fn blocks(connection: &Connection, from: u64, is_proven: bool) -> PyResult<Self> {
+        Self::open(connection, |client| {
+            let expiries = (!is_proven).then(|| client.watch(Selector::expiries(), from));
+            WholeBlocks { blocks: client.blocks(from), expiries, found: Vec::new() }
+        })
+    }
+
+    /// Streams the changes of the keys of `kv` or of a `contract`.
     #[staticmethod]
     fn watch(
         connection: &Connection,
-        prefix: Option<Vec<u8>>,
+        contract: Option<&str>,
+        prefix: Vec<u8>,
         from: u64,
-        look_back: Option<u64>,
+        is_proven: bool,
     ) -> PyResult<Self> {
         Self::open(connection, |client| {
-            let is_hearsay = from > 1 && client.gateways().len() < client.trust().members().quorums().weak();
-            let is_of_blocks = prefix.is_none();
-            let changes = client.kv().watch(prefix.unwrap_or_default(), from);
-            let changes = look_back.into_iter().fold(changes, Changes::look_back);
-            Watch { changes, is_of_blocks, unproven: if is_hearsay { &["*"] } else { &[] } }
+            let changes = match contract {
+                Some(name) => client.contract(name).watch_keys(prefix, from),
+                None => client.kv().watch(prefix, from),
+            };
+            if is_proven { changes.proven() } else { changes }
         })
     }
 
     #[staticmethod]
-    fn calls(connection: &Connection, name: &str, from: u64, failed: bool) -> PyResult<Self> {
+    fn appends(connection: &Connection, topic: Vec<u8>, from: u64, is_proven: bool) -> PyResult<Self> {
+        Self::open(connection, |client| {
+            let watch = client.topic(topic).watch(from);
+            Appends(if is_proven { watch.proven() } else { watch })
+        })
+    }
+
+    #[staticmethod]
+    fn calls(
+        connection: &Connection,
+        name: &str,
+        from: u64,
+        failed: bool,
+        is_proven: bool,
+    ) -> PyResult<Self> {
         Self::open(connection, |client| {
             let calls = client.contract(name).watch(from);
-            if failed { calls.with_failed() } else { calls }
+            let calls = if failed { calls.with_failed() } else { calls };
+            if is_proven { calls.proven() } else { calls }
         })
     }
 
@@ -203,12 +261,13 @@ impl Stream {
     #[staticmethod]
     fn history(
         connection: &Connection,
+        app: &str,
         key: Vec<u8>,
         before: Option<(u64, Option<u32>)>,
         down_to: u64,
     ) -> PyResult<Self> {
         Self::open(connection, |client| {
-            let history = client.kv().history(key).down_to(down_to);
+            let history = client.app_history(app, key).down_to(down_to);
             before.into_iter().fold(history, |history, (height, index)| history.before(height, index))
         })
     }

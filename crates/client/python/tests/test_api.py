@@ -20,12 +20,14 @@ import quorate_client
 GONE = {"Grant.decode", "Lease.decode", "Module.decode"}
 # A list is always the state after one block.
 GONE |= {"Items.is_snapshot", "Listing.is_snapshot"}
+# A watch misses no expiry.
+GONE |= {"Blocks.may_miss_expiries", "Changes.may_miss_expiries", "StreamIterator.may_miss_expiries"}
 # Members sign these by default. In 0.4.0, the default was `local`.
 NOW_CURRENT = {"Client.items", "Client.keys", "Client.topics", "Contract.query"}
 NOW_CURRENT |= {"Async" + one.replace(".", ".~") for one in NOW_CURRENT}
 # Only a client makes these, so their constructors are not listed.
-MADE_BY_CLIENTS = "AsyncClient AsyncContract AsyncPendingWrite AsyncWriter Blocks Calls Changes Contract Entries Held KeyHistory"
-MADE_BY_CLIENTS += " PendingWrite StreamIterator TopicHistory Writer"
+MADE_BY_CLIENTS = "Appends AsyncClient AsyncContract AsyncPendingWrite AsyncWriter Blocks Calls Changes Contract Entries Held"
+MADE_BY_CLIENTS += " KeyHistory PendingWrite StreamIterator TopicHistory Writer"
 PROTOCOLS = {"__aenter__", "__aiter__", "__anext__", "__await__", "__bool__", "__contains__", "__enter__", "__iter__", "__next__"}
 
 
@@ -75,6 +77,7 @@ def test_the_interface_of_the_last_release_is_kept() -> None:
     text = Path(__file__).with_name("api-0.4.0.txt").read_text(encoding="utf-8")
     text = text.replace("stop_on_failure=False", "stop_on_failure=True").replace("(genesis,", "(genesis=None,")
     text = text.replace("__init__(genesis=None,sets", "__init__(genesis,sets")
+    text = text.replace(",*,look_back=None", "")
     lost = set()
     for name, *rest in map(str.split, text.splitlines()):
         assert name in present

@@ -105,6 +105,17 @@ def test_a_watch_yields_the_calls_of_its_contract(net: Net) -> None:
     assert (seen.reason, failed.output) == (None, b"no") and failed.reason
 
 
+def test_the_keys_of_a_contract_have_a_watch_and_a_history(net: Net) -> None:
+    with connect(net, "client") as client:
+        counter = client.contract("counter")
+        changes, done = counter.watch_keys(), counter.call("x")
+        height, change = next(changes)
+        assert (height, change.txid, change.value) == (done.height, done.txid, counter.get(change.key))
+        write = next(counter.history(change.key))
+        assert (write.txid, write.value) == (done.txid, change.value)
+        assert next(counter.watch(height, guarantee="proven")) == next(counter.watch(height))
+
+
 def test_failures_say_why(net: Net) -> None:
     with connect(net, "client") as client:
         counter, missing = client.contract("counter"), client.contract("missing")

@@ -20,6 +20,7 @@ from quorate_client import (
     AddOperator,
     Append,
     AsyncClient,
+    BlocksError,
     Cas,
     Client,
     Failed,
@@ -97,6 +98,18 @@ def test_rights_are_proven_and_predict_what_the_ledger_does(net: Net) -> None:
             with pytest.raises(NotCommittedError, match="the client does not have this role"):
                 operator.propose([TakeRole(name, second.public)])
         assert [role.name for role in acme.rights_of(second).roles] == ["default"]
+
+
+def test_a_confined_client_watches_its_range_and_reads_its_history(net: Net) -> None:
+    _, key = register(net, Permission("read", "own/*"), Permission("write", "own/*"))
+    with connect(net, key) as client:
+        changes = client.watch("own/")
+        writes = [client.put("own/a", "1"), client.delete("own/a")]
+        assert [next(changes)[1].txid for _ in writes] == [one.txid for one in writes]
+        assert [(one.how, one.sender) for one in client.history("own/a")] == [("delete", key.public), ("put", key.public)]
+        for stream in (client.watch("own", 1), client.watch("own/", 1, guarantee="proven"), client.history("other")):
+            with pytest.raises(BlocksError, match="lack the right to read"):
+                next(stream)
 
 
 def test_the_error_of_an_async_write_has_its_key_and_its_outcome(net: Net) -> None:

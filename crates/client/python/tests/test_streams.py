@@ -24,7 +24,7 @@ from quorate_client import (
     Entry,
     Expire,
     Genesis,
-    IncompleteWarning,
+    InputError,
     Put,
     Receipt,
     Trust,
@@ -131,33 +131,30 @@ def test_a_loop_goes_on_after_an_outage(net: Net, client: Client, relay: Relay) 
         assert list(changes) == []
 
 
-def test_a_resumed_watch_reports_an_expiry_or_says_that_it_may_not(client: Client) -> None:
-    while True:
-        client.put_for("w/dead", "", 1.5)
-        for _ in range(3):
-            client.put("other", "")
-        start = client.put("w/start", "").height
-        if client.value("w/dead") is not None:
-            break
+def test_a_watch_that_starts_in_the_past_has_the_expiry_of_an_earlier_key(client: Client) -> None:
+    start = client.put_for("w/dead", "", 0.001).height + 1
     until(lambda: client.value("w/dead") is None)
-    client.put("w/dead", "back")
+    back = client.put("w/dead", "back")
+    changes = client.watch("w/", start)
+    (height, expiry), (_, put) = islice(changes, 2)
+    assert (expiry.key, expiry.expired, put.txid, changes.unproven) == (b"w/dead", True, back.txid, [])
+    assert next(client.blocks(height)).expired == (expiry,)
 
-    def seen(count: int, **options: Any) -> tuple[list[tuple[bytes, bool]], bool]:
-        changes = client.watch("w/", start, **options)
-        found = [(change.key, change.expired) for _, change in islice(changes, count)]
-        changes.close()
-        return found, changes.may_miss_expiries
+    proven = client.watch("w/", start, guarantee="proven")
+    assert (next(proven), proven.unproven) == ((back.height, put), ["completeness"])
+    assert next(client.blocks(height, guarantee="proven")).expired == ()
+    with pytest.raises(InputError, match="'current' or 'proven'"):
+        client.watch("w/", guarantee="local")
 
-    every = [(b"w/start", False), (b"w/dead", True), (b"w/dead", False)]
-    assert seen(3) == (every, False)
-    with pytest.warns(IncompleteWarning, match=f"may miss the expiry of keys that were set before block {start - 2}"):
-        assert seen(2, look_back=2) == (every[::2], True)
-    assert seen(3, look_back=start) == (every, False)
-    assert seen(2, look_back=0) == (every[::2], True)
 
-    live = client.watch("w/")
-    client.put("w/live", "")
-    assert (next(live)[1].key, live.may_miss_expiries) == (b"w/live", False)
+@pytest.mark.parametrize("guarantee", ["current", "proven"])
+def test_a_watch_of_a_topic_has_its_new_entries(client: Client, guarantee: Any) -> None:
+    client.append(guarantee, "old")
+    entries = client.watch_topic(guarantee, guarantee=guarantee)
+    client.append(f"{guarantee} too", "other")
+    new = client.append(guarantee, "new")
+    entry, sender = next(entries), new.receipt.transaction.transaction.sender
+    assert (entry, entry.height, entry.sender) == (Entry(guarantee.encode(), 1, b"new", new.txid), new.height, sender)
 
 
 def test_who_wrote_what(net: Net) -> None:

@@ -4,11 +4,14 @@ use super::{Client, deadline_after};
 use crate::checks::{at_most, check_contract, invalid};
 use crate::error::{ClientError, Error};
 use crate::gateways::{Api, Header};
-use crate::read::{AppKeys, Calls, Level, Pages};
+use crate::history::KeyHistory;
+use crate::read::{AppKeys, Calls, Changes, Level, Pages};
 use crate::submit::Outcome;
 use quorate_api::v1;
 use quorate_proof::Nonce;
+use quorate_proof::changes::Selector;
 use quorate_proof::page::{Call, Question};
+use quorate_proof::statement::Statement;
 use quorate_types::contracts::{self, ContractChange};
 use quorate_types::roles::LedgerChange;
 use quorate_types::{FailReason, PublicKey, StateKey};
@@ -120,7 +123,24 @@ impl Contract<'_> {
         self.signed_query(Level::Since(height), payload.as_ref()).await
     }
 
+    /// Like [`Contract::query`], but a quorum signs the answer. Others can verify the statement with the genesis.
+    ///
+    /// # Errors
+    /// Like [`Contract::query`].
+    pub async fn query_for_file(
+        &self,
+        payload: impl AsRef<[u8]>,
+    ) -> Result<(QueryAnswer, Statement), ClientError> {
+        let mut pages = self.query_pages(Level::Current, payload.as_ref()).await?;
+        (pages.saves, pages.for_file) = (true, true);
+        Ok((self.answer(&mut pages).await?, self.client.statement(vec![pages.whole().await?], false)))
+    }
+
     async fn signed_query(&self, level: Level, payload: &[u8]) -> Result<QueryAnswer, ClientError> {
+        self.answer(&mut self.query_pages(level, payload).await?).await
+    }
+
+    async fn query_pages(&self, level: Level, payload: &[u8]) -> Result<Pages, ClientError> {
         self.check(payload)?;
         let mut nonce = Nonce::default();
         getrandom::fill(&mut nonce).expect("the operating system must have random bytes");
@@ -128,14 +148,17 @@ impl Contract<'_> {
         let call = Call { nonce, sender, contract: self.name.to_owned(), payload: payload.to_vec() };
         let mut pages = Pages::new(self.client.clone(), vec![Question::Call(call)], level);
         pages.token = self.client.own_token().await?;
+        Ok(pages)
+    }
+
+    async fn answer(&self, pages: &mut Pages) -> Result<QueryAnswer, ClientError> {
         let rows = pages.next().await?.map(|(_, page)| page.rows).unwrap_or_default();
         let (endpoint, anchor) = pages.source().cloned().expect("a page must come with its block");
         let (&reason, output) = rows.split_first().unwrap_or((&Call::NO_CONTRACT, &[]));
         if reason == Call::NO_CONTRACT {
             return Err(ClientError::NotFound(format!("the ledger has no contract {}", self.name).into()));
         }
-        // A correct member has given the reason, so an unknown one comes from newer rules.
-        let failure = (reason != 0).then(|| FailReason::from_code(reason).unwrap_or(FailReason::Application));
+        let failure = Call::failure(reason);
         Ok(QueryAnswer {
             endpoint,
             height: anchor.height.get(),
@@ -213,10 +236,26 @@ impl Contract<'_> {
     /// Streams the contract's committed calls, beginning with the block at height `from`. It shows only
     /// the transactions that name this contract, and no messages from other contracts.
     ///
-    /// A watch reads whole blocks. So on a private ledger, the key needs the right to read all
-    /// applications. The right to call is not enough.
+    /// On a private ledger, the key needs the right to read all keys of the contract. The right to call is not enough.
     pub fn watch(&self, from: u64) -> Calls {
-        Calls::new(self.client.blocks(from), self.name.to_owned())
+        Calls::new(self.client.watch_of(
+            (self.name, check_contract),
+            || Selector::calls(self.name, false),
+            from,
+        ))
+    }
+
+    /// Streams every write to the contract's keys that start with `prefix`, as [`crate::Kv::watch`] does. That includes
+    /// the writes for messages from other contracts.
+    pub fn watch_keys(&self, prefix: impl AsRef<[u8]>, from: u64) -> Changes {
+        let selector = || Selector::prefix(StateKey::Of(self.name, prefix.as_ref()));
+        self.client.watch_of((self.name, check_contract), selector, from).into()
+    }
+
+    /// Returns the writes to one of the contract's keys, as [`crate::Kv::history`] does. Members know those since their
+    /// upgrade to release 0.5.
+    pub fn history(&self, key: impl Into<Vec<u8>>) -> KeyHistory {
+        self.client.app_history(self.name, key)
     }
 
     /// Uploads the module `wasm`, and proposes it as this contract, or as its upgrade. The changes `with`

@@ -4,8 +4,8 @@ use super::Client;
 use crate::checks::{check_keys, named};
 use crate::error::ClientError;
 use crate::read::{
-    AppKeys, Blocks, Changes, Freshness, Guarantee, LocalRead, ProvenEntries, ProvenRead, TopicEntry,
-    VerifiedBlock, Wanted, read_block, read_index, read_keys, read_local,
+    AppKeys, Blocks, Freshness, Guarantee, LocalRead, ProvenEntries, ProvenRead, TopicEntry, VerifiedBlock,
+    Wanted, read_block, read_index, read_keys, read_local,
 };
 use futures_util::future::BoxFuture;
 use quorate_api::v1;
@@ -184,10 +184,5 @@ impl Client {
     /// ```
     pub fn blocks(&self, from: u64) -> Blocks {
         Blocks::new(self.followers.clone(), from)
-    }
-
-    /// Streams changes to the keys that start with `prefix`. See [`crate::Kv::watch`] for details.
-    pub(crate) fn changes(&self, prefix: Vec<u8>, from: u64) -> Changes {
-        Changes::new(self.followers.clone(), prefix, from)
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Lacking {
     /// What each gateway has said that awaits a block.
     awaiting: Vec<Failures>,
     /// How many have pruned it. Each node has its own retention, so they contradict no other.
-    pruning: usize,
+    pub(super) pruning: usize,
     /// How many know of no such thing.
     denying: usize,
     /// How many say that the client may not read it.

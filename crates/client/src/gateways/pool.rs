@@ -164,7 +164,7 @@ impl Pool {
     }
 
     /// Like [`Pool::first_valid`], but begins with the gateway at `first`, unless others have lied less.
-    /// Believes that the client may not read the answer only if `witnesses` gateways say so.
+    /// Believes that the client may not read the answer, or that its blocks are pruned, only if `witnesses` gateways say so.
     pub(crate) async fn first_valid_from<W, T, F>(
         &self,
         (first, witnesses): (Option<&str>, usize),
@@ -183,6 +183,9 @@ impl Pool {
                 Ok(found) => return Ok(found),
                 Err(ClientError::MayNotRead(why)) if lacking.forbidding < witnesses => {
                     ClientError::Unreachable(why)
+                }
+                Err(ClientError::Pruned(why)) if lacking.pruning < witnesses => {
+                    lacking.on_its_way(self).unwrap_or(ClientError::Unreachable(why))
                 }
                 // Callers have other ways to read after these two.
                 Err(error @ (ClientError::TooOld(_) | ClientError::MayNotRead(_))) => return Err(error),

@@ -3,8 +3,9 @@
 use super::{PastWrite, WriteKind, predecessor};
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::read::{Authored, Authors, Guarantee, Lack};
+use crate::read::{Authored, Authors, Guarantee, Lack, Level, Pages};
 use quorate_api::v1;
+use quorate_proof::changes::{By, Event, Row};
 use quorate_types::{StateKey, TopicLeaf};
 use std::collections::VecDeque;
 
@@ -17,6 +18,10 @@ pub struct TopicHistory {
     client: Client,
     topic: Vec<u8>,
     authors: Authors,
+    /// Whether to ask the members first. This ends once they have failed, since each failure takes time.
+    asks_members: bool,
+    /// The block whose state has the topic's length.
+    height: u64,
     /// The next page holds the entries just below this index; `None` until the first call of
     /// [`TopicHistory::next`].
     end: Option<u64>,
@@ -35,6 +40,8 @@ impl TopicHistory {
             authors: Authors::new(client.pool.clone(), topic.clone()),
             client,
             topic,
+            asks_members: true,
+            height: 0,
             end: None,
             before: u64::MAX,
             page: PAGE,
@@ -73,7 +80,7 @@ impl TopicHistory {
             let begin = end.saturating_sub(self.page);
             let (is_inherited, error) = match self.entries(begin, end).await {
                 Ok(found) => {
-                    self.found.extend(found.into_iter().rev().map(past_write));
+                    self.found.extend(found.into_iter().rev());
                     self.end = Some(begin);
                     continue;
                 }
@@ -122,6 +129,7 @@ impl TopicHistory {
     async fn begin(&mut self) -> Result<u64, ClientError> {
         let read = self.client.read_newest(StateKey::Topic(&self.topic)).await?;
         self.stale_at = (read.guarantee != Guarantee::Current).then_some(read.state.header.height.get());
+        self.height = read.state.header.height.get();
         let leaf = read.state.leaves.first().and_then(|leaf| leaf.value.as_deref());
         let length = leaf.and_then(|leaf| TopicLeaf::from_bytes(leaf).ok()).map_or(0, |leaf| leaf.length);
         let end = length.min(self.before);
@@ -129,14 +137,46 @@ impl TopicHistory {
         Ok(end)
     }
 
-    /// The entries with the indexes `begin..end`.
-    async fn entries(&mut self, begin: u64, end: u64) -> Result<Vec<Authored>, Lack> {
+    /// The entries with the indexes `begin..end`. Receipts prove them if too few members can sign them.
+    async fn entries(&mut self, begin: u64, end: u64) -> Result<Vec<PastWrite>, Lack> {
         let mut found = Vec::new();
         while begin + (found.len() as u64) < end {
-            let step = self.authors.step(begin + found.len() as u64..end);
-            found.extend(self.client.in_time(async { Ok(step.await) }).await??);
+            let indexes = begin + found.len() as u64..end;
+            if self.asks_members
+                && let Ok(signed) = self.signed(indexes.clone(), false).await
+            {
+                found.extend(signed);
+                continue;
+            }
+            let step = self.authors.step(indexes.clone());
+            let proven = self.client.in_time(async { Ok(step.await) }).await?;
+            self.asks_members = matches!(&proven, Err(Lack::NoProof { why: ClientError::MayNotRead(_), .. }));
+            match self.asks_members {
+                true => found.extend(self.signed(indexes, true).await?),
+                false => found.extend(proven?.into_iter().map(past_write)),
+            }
         }
         Ok(found)
+    }
+
+    /// The first of the entries at `indexes`: at least one.
+    async fn signed(&self, indexes: std::ops::Range<u64>, retries: bool) -> Result<Vec<PastWrite>, Lack> {
+        let asked = (&self.topic[..], indexes.start, u32::try_from(indexes.count()).unwrap_or(u32::MAX));
+        let mut pages = Pages::of_entries(&self.client, asked, Level::Since(self.height));
+        pages.retries = retries;
+        let write = |Row { height, time, by, event, .. }: Row| {
+            let (By { index, id, sender }, Event::Appended { index: place, entry }) = (by?, event) else {
+                return None;
+            };
+            let (kind, value, index, entry) = (WriteKind::Append, Some(entry), Some(index), Some(place));
+            Some(PastWrite { kind, value, height, index, time, sender, id, entry, created: false })
+        };
+        let writes = Vec::from_iter(pages.rows().await?.0.into_iter().map_while(write));
+        if writes.first().is_none_or(|first| first.time.0 == 0) {
+            let why = ClientError::NotFound("the entry is from before a reopening".into());
+            return Err(Lack::NoProof { until: asked.1 + 1, why });
+        }
+        Ok(writes)
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::gateways::Pool;
 use quorate_api::{certificate_from, header_from, transaction_from, v1};
 use quorate_crypto::{MerkleTree, header_hash, transaction_id, transaction_leaf};
+use quorate_proof::changes::{By, Row, Selector, events_of};
 use quorate_types::effects::Effect;
 use quorate_types::{
     BlockCertificate, Digest, Header, ReplicaId, SignedTransaction, TransactionId, TransactionResult,
@@ -91,6 +92,17 @@ impl VerifiedBlock {
         all.map(|(index, (id, signed, result))| (index, *id, signed.transaction.effects(result)))
     }
 
+    /// The rows that `selector` selects among those that a block shows.
+    pub(crate) fn rows(&self, selector: &Selector) -> Vec<Row> {
+        let (height, time) = (self.header.height.get(), self.header.time);
+        let rows = (0..).zip(&self.transactions).flat_map(|(index, (id, signed, result))| {
+            let by = Some(By { index, id: *id, sender: signed.transaction.sender });
+            let events = events_of(&signed.transaction, result, time).into_iter();
+            events.map(move |(key, event)| Row { key, height, time, by, event })
+        });
+        rows.filter(|row| selector.selects(row.event.kind(), &row.key)).collect()
+    }
+
     /// Lists the writes and deletions of keys by this block's transactions, in order. If a
     /// transaction changes a key several times, only the last change is listed. Expiries are not
     /// listed: a key's expiry time was set in an earlier block, so this block alone does not show
@@ -109,9 +121,26 @@ impl VerifiedBlock {
     }
 }
 
+/// The row must be the write or the expiry of a key.
+impl From<Row> for Change {
+    fn from(row: Row) -> Self {
+        let (id, index) = row.by.map_or((TransactionId([0; 32]), Self::EXPIRED), |by| (by.id, by.index));
+        Self { key: row.name().to_vec(), value: row.event.into_value(), id, index }
+    }
+}
+
 impl Change {
+    /// The value of `index` that marks a change as an expiry.
+    const EXPIRED: u32 = u32::MAX;
+
+    /// Returns `true` if this change is the key's expiry, and `false` if a transaction set or
+    /// deleted the key.
+    pub fn is_expiry(&self) -> bool {
+        self.index == Self::EXPIRED
+    }
+
     /// The changes among the `effects` of the transaction at `index`.
-    pub(super) fn all_of(index: u32, id: TransactionId, effects: Vec<Effect>) -> impl Iterator<Item = Self> {
+    fn all_of(index: u32, id: TransactionId, effects: Vec<Effect>) -> impl Iterator<Item = Self> {
         effects.into_iter().filter_map(Effect::into_change).map(move |(key, value)| Self {
             key,
             value,

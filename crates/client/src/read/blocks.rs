@@ -30,7 +30,7 @@ const MAX_RACE_INTERVAL: u32 = 4;
 const STRAY_PAUSE: Duration = Duration::from_secs(1);
 /// Follows a refusal for a missing right.
 const GRANT_BLOCKS: &str =
-    "; a watch reads whole blocks, so an operator must run: quorate role allow ROLE read --all-apps";
+    "; whole blocks show everything, so an operator must run: quorate role allow ROLE read --all-apps";
 
 /// The download behind [`crate::Blocks`]. A scan of old blocks, which no other stream needs, uses it
 /// directly.

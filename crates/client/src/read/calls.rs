@@ -1,12 +1,11 @@
-//! Streams the calls of one contract from verified blocks.
+//! Streams the calls of one contract.
 
-use super::block::VerifiedBlock;
-use super::following::Blocks;
-use crate::checks::check_contract;
+use super::watch::Watch;
 use crate::error::ClientError;
 use futures_util::StreamExt;
 use futures_util::stream::{BoxStream, unfold};
-use quorate_types::{FailReason, LedgerTime, PublicKey, TransactionId, TransactionResult};
+use quorate_proof::changes::{By, Event, Row, Selector};
+use quorate_types::{FailReason, LedgerTime, PublicKey, TransactionId};
 use std::collections::VecDeque;
 
 /// A call of a contract that the ledger has executed. All fields are proven.
@@ -35,56 +34,54 @@ pub struct Call {
 /// opens one.
 #[derive(Debug)]
 pub struct Calls {
-    blocks: Blocks,
-    name: String,
-    with_failed: bool,
+    watch: Watch,
     found: VecDeque<Call>,
 }
 
+impl Call {
+    /// The call in `row`, if it has one.
+    pub fn of(Row { height, time, by, event, .. }: Row) -> Option<Self> {
+        let (By { index, id, sender }, Event::Called { failure, payload, output }) = (by?, event) else {
+            return None;
+        };
+        Some(Self { height, index, time, id, sender, payload, failure, output })
+    }
+}
+
 impl Calls {
-    pub(crate) fn new(blocks: Blocks, name: String) -> Self {
-        Self { blocks, name, with_failed: false, found: VecDeque::new() }
+    pub(crate) fn new(watch: Watch) -> Self {
+        Self { watch, found: VecDeque::new() }
     }
 
-    /// Also yields the calls that have failed, and so changed nothing.
+    /// Also yields the calls that have failed, and so changed nothing. On a private ledger, that needs the right to read
+    /// everything.
     #[must_use]
     pub fn with_failed(self) -> Self {
-        Self { with_failed: true, ..self }
+        Self { watch: self.watch.with_kinds(Selector::FAILED_CALLS), ..self }
+    }
+
+    /// See [`Watch::proven`].
+    #[must_use]
+    pub fn proven(self) -> Self {
+        Self { watch: self.watch.proven(), ..self }
     }
 
     /// Waits for the next call. This method is cancel safe. To continue after a restart, begin a new
     /// watch at the call's height. The new watch repeats all calls of that block.
     ///
     /// # Errors
-    /// Fails in the same cases as [`Blocks::next`], and if no contract can have the name.
+    /// Fails in the same cases as [`Watch::next`], and if no contract can have the name.
     pub async fn next(&mut self) -> Result<Call, ClientError> {
-        check_contract(&self.name)?;
         loop {
             match self.found.pop_front() {
-                Some(call) if self.with_failed || call.failure.is_none() => return Ok(call),
-                Some(_) => {}
-                None => self.found = calls_in(&*self.blocks.next_shared().await?, &self.name),
+                Some(call) => return Ok(call),
+                None => self.found = self.watch.next().await?.rows.into_iter().filter_map(Call::of).collect(),
             }
         }
     }
 
-    /// Converts `self` into a [`crate::Stream`], as [`Blocks::into_stream`] does.
+    /// Converts `self` into a [`crate::Stream`], as [`crate::Blocks::into_stream`] does.
     pub fn into_stream(self) -> BoxStream<'static, Result<Call, ClientError>> {
         unfold(self, |mut calls| async move { Some((calls.next().await, calls)) }).boxed()
     }
-}
-
-fn calls_in(block: &VerifiedBlock, name: &str) -> VecDeque<Call> {
-    let (height, time) = (block.header.height.get(), block.header.time);
-    let own = (0..).zip(&block.transactions).filter(|(_, (_, signed, _))| signed.transaction.app == name);
-    let calls = own.filter_map(|(index, (id, signed, result))| {
-        let (failure, output) = match result {
-            TransactionResult::Committed { output } => (None, output.clone()),
-            TransactionResult::Failed { reason, output, .. } => (Some(*reason), output.clone()),
-            TransactionResult::Void { .. } => return None,
-        };
-        let (sender, payload) = (signed.transaction.sender, signed.transaction.payload.clone());
-        Some(Call { height, index, time, id: *id, sender, payload, failure, output })
-    });
-    calls.collect()
 }

@@ -133,7 +133,7 @@ fn size(block: &VerifiedBlock) -> usize {
 /// A block may take as long as the link needs. If a gateway falls behind the others, the client
 /// moves to a faster one within seconds.
 ///
-/// All streams, watches and lock waiters of a client share one subscription. One that is behind reads
+/// All streams of blocks and lock waiters of a client share one subscription. One that is behind reads
 /// for itself, so it holds up no other.
 #[derive(Debug)]
 pub struct Blocks {

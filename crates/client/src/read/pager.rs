@@ -2,10 +2,12 @@
 
 use super::pages::{Level, Pages};
 use super::topic::TopicEntry;
-use crate::checks::at_most;
+use super::watch::CheckName;
+use crate::checks::{at_most, invalid};
 use crate::client::Client;
 use crate::error::ClientError;
 use quorate_proof::page::{Leaves, Question};
+use quorate_proof::statement::Statement;
 use quorate_types::operation::StoredValue;
 use quorate_types::{Lease, LedgerTime, StateKey, TopicLeaf};
 use std::time::Duration;
@@ -88,12 +90,11 @@ pub struct Pager<T> {
     level: Level,
     at: Option<u64>,
     asks_once: bool,
+    for_file: bool,
     decode: fn(Vec<u8>, &[u8]) -> Option<T>,
     pages: Option<Pages>,
     rest: Option<Vec<u8>>,
 }
-
-type CheckName = fn(&str) -> Result<(), ClientError>;
 
 /// The keys of an application or a contract.
 pub type AppKeys = Pager<AppEntry>;
@@ -176,6 +177,7 @@ impl<T> Pager<T> {
             level: Level::Current,
             at: None,
             asks_once: false,
+            for_file: false,
             decode,
             pages: None,
             rest: None,
@@ -213,6 +215,28 @@ impl<T> Pager<T> {
     /// Takes one gateway's word. The list then needs no other member, but **may be old or false**.
     pub fn local(self) -> Self {
         Self { level: Level::Local, ..self }
+    }
+
+    /// Lets a quorum sign the pages, and keeps them for [`Pager::statement`]. The list then fails beyond
+    /// [`Statement::MAX_ROW_BYTES`].
+    pub fn for_file(self) -> Self {
+        Self { for_file: true, ..self }
+    }
+
+    /// The whole list as a statement, which others can verify with the genesis. This reads any remaining pages.
+    ///
+    /// # Errors
+    /// Like [`Pager::next`]. Also unless the list is [`Pager::for_file`], and not [`Pager::local`].
+    pub async fn statement(&mut self) -> Result<Statement, ClientError> {
+        if !self.for_file || self.level == Level::Local {
+            return Err(invalid(
+                "a statement",
+                "it needs a list that is `for_file`, and not `local`".to_owned(),
+            ));
+        }
+        while self.next().await?.is_some() {}
+        let answer = self.pages.as_mut().expect("a list that has ended must have pages").whole().await?;
+        Ok(self.client.statement(vec![answer], false))
     }
 
     /// The block whose state the list shows. 0 before the first call of [`Pager::next`].
@@ -260,6 +284,7 @@ impl<T> Pager<T> {
             let question = Question::Leaves(Leaves { prefix, from, ..self.list });
             let mut pages = Pages::new(self.client.clone(), vec![question], self.level);
             (pages.at, pages.asks_once) = (self.at, self.asks_once);
+            (pages.saves, pages.for_file) = (self.for_file, self.for_file);
             pages
         });
         while let Some((_, page)) = pages.next().await? {

@@ -1,13 +1,16 @@
-//! Reads the pages of lists and queries from the state after one block, and checks the members' signatures (X8).
+//! Reads the pages of lists, queries and changes as of one block, and checks the members' signatures (X8).
 
 use super::topic::TopicEntry;
+use crate::checks::at_most;
 use crate::client::Client;
 use crate::error::ClientError;
 use crate::failures::{Failures, as_unavailable};
-use crate::gateways::{Api, Header, Pool};
+use crate::gateways::{Api, Header, HedgeDelay, Pool};
 use futures_util::future::BoxFuture;
 use quorate_api::{Reason, v1};
+use quorate_proof::changes::Row;
 use quorate_proof::page::{Anchor, Entries, Page, Question};
+use quorate_proof::statement::{self, SignedPage, Statement};
 use quorate_types::{Digest, LedgerTime, ReplicaId, Seq, Signature};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -48,6 +51,16 @@ pub(crate) struct Pages {
     pub(crate) retries: bool,
     /// Whether the pages end with the first answer.
     pub(crate) asks_once: bool,
+    /// Whether to read on before the caller asks for the next page.
+    pub(crate) reads_ahead: bool,
+    /// The gateway to ask first.
+    pub(crate) first: Option<String>,
+    /// How long a gateway may wait for a change.
+    pub(crate) wait: Duration,
+    /// Whether to keep all pages with their signatures, for [`Pages::whole`].
+    pub(crate) saves: bool,
+    /// Whether a quorum must sign.
+    pub(crate) for_file: bool,
     progress: Progress,
     has_delivered: bool,
 }
@@ -61,6 +74,7 @@ struct Progress {
     open: Open,
     ahead: VecDeque<(usize, Page)>,
     ahead_bytes: usize,
+    saved: Vec<SignedPage>,
 }
 
 type Open = VecDeque<(usize, Question)>;
@@ -68,7 +82,7 @@ type Open = VecDeque<(usize, Question)>;
 /// One verified answer.
 struct Answer {
     anchor: Anchor,
-    pages: Vec<(usize, Page)>,
+    pages: Vec<(usize, SignedPage)>,
     open: Open,
     silent: Duration,
 }
@@ -84,26 +98,48 @@ impl Pages {
             token: None,
             retries: true,
             asks_once: false,
+            reads_ahead: true,
+            first: None,
+            wait: Duration::ZERO,
+            saves: false,
+            for_file: false,
             progress,
             has_delivered: false,
         }
     }
 
     /// Asks for up to `limit` entries of `topic`, from the index `from` on.
-    pub(super) fn of_entries(client: &Client, (topic, from, limit): (&[u8], u64, u32), level: Level) -> Self {
-        Self::new(
-            client.clone(),
-            vec![Question::Entries(Entries { topic: topic.to_vec(), from, limit })],
-            level,
-        )
+    pub(crate) fn of_entries(client: &Client, (topic, from, limit): (&[u8], u64, u32), level: Level) -> Self {
+        let question = Question::Entries(Entries { topic: topic.to_vec(), from, limit });
+        Self { asks_once: true, ..Self::new(client.clone(), vec![question], level) }
+    }
+
+    fn malformed(&self) -> ClientError {
+        ClientError::bad_answer(self.source().map_or("", |(gateway, _)| gateway), "a row is malformed")
+    }
+
+    /// The next page of changes or entries, and its [`Page::next`].
+    pub(crate) async fn rows(&mut self) -> Result<(Vec<Row>, Vec<u8>), ClientError> {
+        let page = self.next().await?.map(|(_, page)| page).unwrap_or_default();
+        Ok((page.changes().map_err(|_| self.malformed())?, page.next))
     }
 
     /// The answer to [`Pages::of_entries`], and its [`Page::next`].
     pub(super) async fn entries(&mut self) -> Result<(Vec<TopicEntry>, Vec<u8>), ClientError> {
-        let page = self.next().await?.map(|(_, page)| page).unwrap_or_default();
-        let entries: Option<_> = page.leaves().map(|row| TopicEntry::from_row(row.ok()?)).collect();
-        let gateway = self.source().map_or("", |(gateway, _)| gateway);
-        Ok((entries.ok_or_else(|| ClientError::bad_answer(gateway, "an entry is malformed"))?, page.next))
+        let (rows, next) = self.rows().await?;
+        let entries: Option<_> = rows.into_iter().map(TopicEntry::from_row).collect();
+        Ok((entries.ok_or_else(|| self.malformed())?, next))
+    }
+
+    /// Reads to the end, and returns all pages of the only question. [`Pages::saves`] must be set from the beginning.
+    pub(crate) async fn whole(&mut self) -> Result<statement::Answer, ClientError> {
+        while self.next().await?.is_some() {}
+        let (_, anchor) = self.source().expect("a page must come with its block");
+        Ok(statement::Answer {
+            question: self.questions[0].clone(),
+            anchor: *anchor,
+            pages: self.progress.saved.clone(),
+        })
     }
 
     /// The gateway of the latest answer, and the block of all pages. `None` before the first answer.
@@ -120,13 +156,15 @@ impl Pages {
     pub(crate) fn next(&mut self) -> BoxFuture<'_, Result<Option<(usize, Page)>, ClientError>> {
         Box::pin(async move {
             let mut beginnings = 1;
-            while !self.progress.open.is_empty() && self.progress.ahead_bytes < AHEAD_BYTES {
+            while !self.progress.open.is_empty()
+                && self.progress.ahead_bytes < if self.reads_ahead { AHEAD_BYTES } else { 1 }
+            {
                 if self.asks_once && self.progress.latest.is_some() {
                     break;
                 }
                 let may_begin_again = !self.has_delivered && self.at.is_none() && beginnings < MAX_BEGINNINGS;
                 match self.ask().await {
-                    Ok((endpoint, answer)) => self.progress.add(endpoint, answer),
+                    Ok((endpoint, answer)) => self.progress.add(endpoint, answer, self.saves)?,
                     Err(ClientError::StateGone(_)) if may_begin_again => {
                         (self.progress, beginnings) = (Progress::of(&self.questions), beginnings + 1);
                     }
@@ -147,7 +185,7 @@ impl Pages {
         let (first, at_least) = match (latest, self.level) {
             (Some((gateway, anchor)), _) => (Some(gateway.clone()), anchor.height.get()),
             (None, Level::Current) => client.current_block().await.map_err(without_quorum)?,
-            (None, Level::Since(height)) => (None, height),
+            (None, Level::Since(height)) => (self.first.clone(), height),
             (None, Level::Local) => (None, 0),
         };
         let anchor = latest.map(|(_, anchor)| anchor.height.get()).or(self.at);
@@ -156,6 +194,8 @@ impl Pages {
             at_least: anchor.unwrap_or(at_least),
             anchor,
             local: self.level == Level::Local,
+            wait_ms: self.wait.as_millis().try_into().unwrap_or(u32::MAX),
+            for_file: self.for_file,
         };
         if request.local {
             return client.in_time(self.ask_any(first.as_deref(), &request)).await;
@@ -206,7 +246,16 @@ impl Pages {
             checked(pool, (request, known), self.progress.open.clone(), answer).map_err(str::to_owned)
         };
         let witnesses = if request.local { 1 } else { pool.witnesses() };
-        pool.first_valid_from((first, witnesses), &pool.pages_delay, ask, |_| None, check).await
+        let waiting =
+            (!self.wait.is_zero()).then(|| HedgeDelay::at_least(self.wait + pool.pages_delay.get()));
+        pool.first_valid_from(
+            (first, witnesses),
+            waiting.as_ref().unwrap_or(&pool.pages_delay),
+            ask,
+            |_| None,
+            check,
+        )
+        .await
     }
 }
 
@@ -224,10 +273,25 @@ impl Progress {
         Self { open: questions.iter().cloned().enumerate().collect(), ..Self::default() }
     }
 
-    fn add(&mut self, endpoint: String, Answer { anchor, pages, open, silent }: Answer) {
-        self.ahead_bytes += pages.iter().map(|(_, page)| weight(page)).sum::<usize>();
-        self.ahead.extend(pages);
+    fn add(
+        &mut self,
+        endpoint: String,
+        Answer { anchor, pages, open, silent }: Answer,
+        saves: bool,
+    ) -> Result<(), ClientError> {
+        if saves {
+            let all = self.saved.iter().chain(pages.iter().map(|(_, signed)| signed));
+            at_most(
+                "the content of a file",
+                all.map(|signed| signed.page.rows.len()).sum(),
+                Statement::MAX_ROW_BYTES,
+            )?;
+            self.saved.extend(pages.iter().map(|(_, signed)| signed.clone()));
+        }
+        self.ahead_bytes += pages.iter().map(|(_, signed)| weight(&signed.page)).sum::<usize>();
+        self.ahead.extend(pages.into_iter().map(|(index, signed)| (index, signed.page)));
         (self.latest, self.open, self.silent) = (Some((endpoint, anchor)), open, silent);
+        Ok(())
     }
 }
 
@@ -265,14 +329,16 @@ fn checked(
         };
         let votes: Vec<_> =
             votes.iter().map(vote).collect::<Option<_>>().ok_or("a signature is malformed")?;
-        if !request.local && !page.is_agreed(&trust, (&anchor, &question.to_bytes()), &votes) {
+        let (members, asked) = (trust.members(), (&anchor, &question.to_bytes()[..]));
+        let needed = if request.for_file { members.quorums().strong() } else { members.quorums().weak() };
+        if !request.local && !page.is_signed((trust.ledger(), members), asked, (&votes, needed)) {
             return Err("too few members have signed its page for this question and block");
         }
         if !is_in_order(&question, &page) {
             return Err("it sends unrequested or unsorted keys");
         }
         question.after(&page).into_iter().for_each(|rest| open.push_front((index, rest)));
-        pages.push((index, page));
+        pages.push((index, SignedPage { page, epoch: members.epoch(), votes }));
     }
     let silent = Duration::from_millis(answer.silent_ms);
     if pages.is_empty() { Err("it sends no page") } else { Ok(Answer { anchor, pages, open, silent }) }
@@ -280,7 +346,11 @@ fn checked(
 
 /// Whether the keys of `page` ascend within the list, and lead to a later page.
 fn is_in_order(question: &Question, page: &Page) -> bool {
-    let Question::Leaves(list) = question else { return true };
+    let list = match question {
+        Question::Leaves(list) => list,
+        Question::Changes(asked) => return page.next.is_empty() || asked.after(&page.next).is_some(),
+        Question::Entries(_) | Question::Call(_) => return true,
+    };
     let next = Some(&page.next[..]).filter(|next| !next.is_empty());
     let mut last = None;
     let mut follows = |key| last.replace(key).map_or(key >= &list.from[..], |last| last < key);
@@ -290,7 +360,7 @@ fn is_in_order(question: &Question, page: &Page) -> bool {
 }
 
 /// Whether asking the same gateways again cannot help.
-fn is_lasting(why: &Failures) -> bool {
+pub(super) fn is_lasting(why: &Failures) -> bool {
     let reasons = [Reason::Unsupported, Reason::OldMembers, Reason::BadRequest, Reason::TooLarge];
     why.all(|error| reasons.iter().any(|reason| error.has_reason(*reason)))
 }

@@ -1,9 +1,8 @@
 //! Sends the reads that one gateway answers from its own state.
 
 use crate::gateways::Api;
-use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::Query;
-use quorate_api::v1::{ListPage, ReadListRequest, ReadLocalRequest, ReadLocalResponse};
+use quorate_api::v1::{ReadLocalRequest, ReadLocalResponse};
 use quorate_types::limits;
 use tonic::{Response, Status};
 
@@ -14,16 +13,6 @@ pub(super) const LIMIT: u32 = limits::MAX_LIST_ENTRIES as u32;
 /// Whether so many entries, of so many bytes, are about what an honest gateway sends at once.
 pub(super) fn is_full(entries: usize, bytes: usize) -> bool {
     entries >= limits::MAX_LIST_ENTRIES || bytes >= limits::MAX_PAGE_BYTES / 2
-}
-
-/// Asks one gateway for a page of `list`. Also returns [`ListPage::may_lack`].
-pub(super) async fn ask_page(
-    mut api: Api,
-    list: List,
-    asked_ms: u64,
-) -> Result<Response<(ReadLocalResponse, bool)>, Status> {
-    let answer = api.read_list(ReadListRequest { list: Some(list), height: 0, asked_ms }).await?;
-    Ok(answer.map(|ListPage { page, may_lack, .. }| (page.unwrap_or_default(), may_lack)))
 }
 
 /// Asks one gateway for `query`.

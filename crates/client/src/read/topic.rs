@@ -8,6 +8,7 @@ use crate::failures::Failures;
 use crate::gateways::{Gateway, wall_ms};
 use quorate_api::v1;
 use quorate_api::v1::read_local_request::{Query, TopicRead};
+use quorate_proof::changes::{By, Event, Row};
 use quorate_types::{PublicKey, TransactionId};
 use std::ops::Range;
 
@@ -37,19 +38,10 @@ impl TopicEntry {
         self.unproven
     }
 
-    /// Decodes a row of a signed page.
-    pub(super) fn from_row((index, leaf): (&[u8], &[u8])) -> Option<Self> {
-        let (height, rest) = leaf.split_first_chunk()?;
-        let (id, rest) = rest.split_first_chunk()?;
-        let (sender, entry) = rest.split_first_chunk()?;
-        Some(Self {
-            index: u64::from_be_bytes(index.try_into().ok()?),
-            entry: entry.to_vec(),
-            id: TransactionId(*id),
-            height: u64::from_be_bytes(*height),
-            sender: Some(PublicKey(*sender)),
-            unproven: &[],
-        })
+    /// The entry in a row that members have signed.
+    pub(super) fn from_row(Row { height, by, event, .. }: Row) -> Option<Self> {
+        let (By { id, sender, .. }, Event::Appended { index, entry }) = (by?, event) else { return None };
+        Some(Self { index, entry, id, height, sender: Some(sender), unproven: &[] })
     }
 
     fn from_wire(found: v1::TopicEntry) -> Self {

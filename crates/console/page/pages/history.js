@@ -62,7 +62,7 @@ export function historyCard(subject, search, unit, sender) {
 
   return () =>
     task.error instanceof ReadDeniedError && writes.length === 0
-      ? forbidden("the history, which lies in whole blocks", task.error)
+      ? forbidden("this history", task.error)
       : card(
           "History",
           writes.length > 0 && verified(),

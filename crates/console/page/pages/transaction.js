@@ -23,7 +23,8 @@ export function transactionPage({ live, subject, query, signal }) {
     if (outcome.kind !== "committed" && outcome.kind !== "failed") return null;
     // The page draws what the file proves that the user would save.
     const text = outcome.receipt.toFile();
-    return { text, proof: await verifyProof(text, ledger.trust) };
+    const proof = await verifyProof(text, ledger.trust);
+    return proof.kind === "receipt" ? { text, proof } : null;
   });
 
   async function copy() {

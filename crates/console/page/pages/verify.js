@@ -1,6 +1,7 @@
 // Checks a proof file against the pinned genesis. This needs no replica, and the file never leaves the browser.
 
 import { provenView } from "../proof/proven.js";
+import { statedView } from "../proof/stated.js";
 import {
   MAX_DISCLOSURE_BYTES,
   ProofError,
@@ -91,12 +92,11 @@ export function verifyPage({ live: { ledger, genesis }, signal }) {
     waiting = null;
     const found = checking?.task.value;
     if (checking && found) {
-      return checking.proven(found.proof, {
-        text: found.text,
-        disclosed: found.disclosed,
-        fileName: asArgument(checking.file.name),
-        actions: fileButton("Verify another file", dropped),
-      });
+      const { proof, text, disclosed } = found;
+      const file = { fileName: asArgument(checking.file.name), actions: fileButton("Verify another file", dropped) };
+      return proof.kind === "statement"
+        ? statedView(proof, file)
+        : checking.proven(proof, { ...file, text, disclosed });
     }
     const [file, error] = [checking?.file, checking?.task.error];
     const [verdict, fix] = verdictOf(error);
@@ -114,7 +114,11 @@ export function verifyPage({ live: { ledger, genesis }, signal }) {
         null,
         icon("file"),
         h("b", null, checking?.task.isBusy ? `Checking ${file?.name}…` : "Drop a proof file here"),
-        h("p", null, "A receipt, a disclosure, the proof of a value or of a key’s rights, or a certificate of expiry."),
+        h(
+          "p",
+          null,
+          "A receipt, a disclosure, the proof of a value or of a key’s rights, a certificate of expiry, or a members’ statement.",
+        ),
         fileButton("Choose a file", dropped, "strong"),
       ),
     ];

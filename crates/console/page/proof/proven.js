@@ -15,7 +15,7 @@ import { senderView } from "./sender.js";
 import { proofCard, signedBy, whoSigned } from "./steps.js";
 import { transactionCard } from "./transaction.js";
 
-/** @typedef {import("../sdk/index.js").VerifiedProof} Proof */
+/** @typedef {import("./steps.js").Proof} Proof */
 /** @typedef {import("../ui/dom.js").Child} Child */
 /** @typedef {ReturnType<typeof senderView>} SenderView */
 /** `limit` is what the proof leaves open, and `href` where the user can settle that. @typedef {{ title: Child, card: Child, limit: Child, href?: string }} Statement */
@@ -120,7 +120,16 @@ function statementOf(proof, sender, wanted) {
 }
 
 /** @param {string} title @param {Child[]} body */
-const aside = (title, ...body) => h("section.card.aside", null, cardHeader(title, null), h("div.prose", null, body));
+export const aside = (title, ...body) =>
+  h("section.card.aside", null, cardHeader(title, null), h("div.prose", null, body));
+
+/** @param {string} args The file, and any options of the command. */
+export const offlineCard = (args) =>
+  aside(
+    "Check it without this page",
+    h("p", null, "Anyone with the proof file and the genesis can repeat these checks offline."),
+    h("code.command", null, `quorate receipt verify ${args}`),
+  );
 
 /** Returns the view of a proof, whose file has `text`. @param {import("../sdk/index.js").Ledger} ledger @param {AbortSignal} signal @param {string | null} wanted The anchor of operations to show. */
 export function provenView(ledger, signal, wanted = null) {
@@ -151,11 +160,7 @@ export function provenView(ledger, signal, wanted = null) {
         h("p", null, said.limit),
         said.href && linkButton(said.href, "Read the current state"),
       ),
-      aside(
-        "Check it without this page",
-        h("p", null, "Anyone with the proof file and the genesis can repeat these checks offline."),
-        h("code.command", null, `quorate receipt verify ${fileName}${options}`),
-      ),
+      offlineCard(`${fileName}${options}`),
     ];
     return [
       heading(said.title, signed, { before: seal(signedBy(proof), "large"), after: h("div.end", null, actions) }),

@@ -7,7 +7,7 @@ import { button, card, icon, verified } from "../ui/parts.js";
 import { count, moment, number, shortHash } from "../ui/words.js";
 import { merkleTree } from "./tree.js";
 
-/** @typedef {import("../sdk/index.js").VerifiedProof} Proof */
+/** @typedef {Exclude<import("../sdk/index.js").VerifiedProof, { kind: "statement" }>} Proof */
 /** @typedef {import("../ui/dom.js").Child} Child */
 /** @typedef {{ title: string, text: string, hash?: [string, Uint8Array], figure?: Child }} Told */
 

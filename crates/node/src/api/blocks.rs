@@ -6,7 +6,6 @@ use crate::api::budget::Call;
 use crate::api::delivery::append_message;
 use crate::api::errors::{self, Reason, refuse};
 use crate::api::service::{Service, with_blocks};
-use crate::pipeline::channel::lock;
 use crate::pipeline::shared::{Closed, Shared};
 use axum::body::Body;
 use axum::http::HeaderMap;
@@ -19,13 +18,13 @@ use quorate_crypto::{header_hash, transaction_id};
 use quorate_storage::blocks::Absence;
 use quorate_types::{Seq, TransactionResult, limits};
 use serde_json::json;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 use tonic::{Code, Status};
 
-/// Encodes a block for a subscriber. It gets the blocks in order, but may get one several times.
-type Encode = Arc<Mutex<Box<dyn FnMut(v1::Block) -> Result<Vec<u8>, Status> + Send>>>;
+/// Encodes a block for a subscriber.
+type Encode = Arc<dyn Fn(v1::Block) -> Result<Vec<u8>, Status> + Send + Sync>;
 
 /// One stream of blocks.
 struct Subscription {
@@ -84,14 +83,14 @@ impl Service {
         &self,
         place: Place,
         asked: v1::SubscribeRequest,
-        encode: impl FnMut(v1::Block) -> Result<Vec<u8>, Status> + Send + 'static,
+        encode: impl Fn(v1::Block) -> Result<Vec<u8>, Status> + Send + Sync + 'static,
     ) -> BoxStream<'static, Result<Bytes, Status>> {
         let subscription = Subscription {
             service: self.clone(),
             call: Call::current(),
             next: Seq::new(asked.from_height.max(1)),
             without_outputs: asked.without_outputs,
-            encode: Arc::new(Mutex::new(Box::new(encode))),
+            encode: Arc::new(encode),
             _place: place,
         };
         let blocks = stream::unfold(Some(subscription), |subscription| async move {
@@ -141,7 +140,7 @@ impl Drop for Place {
 }
 
 impl Subscription {
-    /// Waits for the next block whose encoding is not empty, and for room in the budget.
+    /// Waits for the next block, and for room in the budget.
     async fn next(&mut self) -> Result<Bytes, Status> {
         let (mut proven, mut room) = (self.service.shared.proven(), None);
         loop {
@@ -150,13 +149,9 @@ impl Subscription {
             let _ = proven.wait_for(|proven| *proven >= height).await;
             let read = self.service.slowly(move |Service { shared, .. }| {
                 let block = stored(shared, (Code::OutOfRange, height), without_outputs)?;
-                lock(&encode)(block)
+                encode(block)
             });
             let encoded = read.await?;
-            if encoded.is_empty() {
-                self.next = height.next();
-                continue;
-            }
             match self.call.admit(encoded.into(), room.take()) {
                 Ok(admitted) => {
                     self.next = height.next();

@@ -1,4 +1,6 @@
-//! Lists the keys that have an expiry time. Clients use the list to report when a key expires.
+//! Lists the keys that have an expiry time.
+
+// Until 0.6: only the watches of release 0.4 use the list.
 
 use quorate_api::v1::{KvEntry, read_local_request::KvExpiring};
 use quorate_ledger::{KvScan, Snapshot};

@@ -43,7 +43,7 @@ impl Service {
         for height in heights.rev().map(Seq::new) {
             let header = match hash {
                 Some(hash) => with_blocks(&self.shared, |blocks| blocks.header_by_hash(height, hash)),
-                None => self.last_header(height),
+                None => self.header_at(height),
             };
             let header = unless_given_up(&self.shared, height, header)?;
             hash = header.as_ref().map(|header| header.parent);
@@ -59,8 +59,8 @@ impl Service {
         Ok(v1::Headers { headers, certified, oldest })
     }
 
-    /// The header at which the walk begins. Its block is read in full only if no certificate is near.
-    fn last_header(&self, height: Seq) -> Result<Option<Header>, Status> {
+    /// The header at `height`. Its block is read in full only if no certificate is near.
+    pub(super) fn header_at(&self, height: Seq) -> Result<Option<Header>, Status> {
         let most_links = self.shared.trust.genesis().parameters.most_links();
         with_blocks(&self.shared, |blocks| match blocks.proven_header(height, most_links)? {
             Some((header, ..)) => Ok(Some(header)),

@@ -1,4 +1,4 @@
-//! Answers `ReadPages`: lists and queries from the state after one block, with the signatures of f + 1 members (X8).
+//! Answers `ReadPages`: lists, queries and changes as of one block, with the signatures of f + 1 members (X8).
 
 use crate::api::access_log;
 use crate::api::auth::{Need, Reader};
@@ -16,9 +16,10 @@ use quorate_codec::Caps;
 use quorate_ledger::contracts::is_engine_failure;
 use quorate_ledger::{KeptState, Snapshot};
 use quorate_network::Network;
+use quorate_proof::changes::{By, Changes, Event, Row};
 use quorate_proof::page::{self, Anchor, Entries, Leaves, Page, Question};
 use quorate_types::layout::Writer;
-use quorate_types::{LedgerTime, ReplicaId, Seq, Signature, StateKey};
+use quorate_types::{LedgerTime, PublicKey, ReplicaId, Seq, Signature, StateKey, TransactionId};
 use serde_json::json;
 use std::collections::VecDeque;
 use std::io;
@@ -69,6 +70,9 @@ impl Service {
             ([Question::Entries(asked)], _) => {
                 return self.entries_page(reader, asked.clone(), &request).await;
             }
+            ([Question::Changes(asked)], _) => {
+                return self.changes_page(reader, asked.clone(), &request).await;
+            }
             _ => {}
         }
         let of_list = |question| if let Question::Leaves(list) = question { Some(list) } else { None };
@@ -89,7 +93,7 @@ impl Service {
         room: usize,
     ) -> Result<v1::Pages, Status> {
         access_log::reads(|| access_log::prefixes(lists.iter().map(|list| &list.prefix[..])));
-        reader.needs(lists.iter().map(|list| Need::Prefix(list.prefix.clone())))?;
+        reader.needs(lists.iter().map(|list| Need::of(list.prefix.clone(), list.is_exact)))?;
         let mut held = vec![self.first_place(request).await?];
         let mut read = self.begin_pages(request).await?;
         let (mut open, mut made, mut bytes) =
@@ -138,6 +142,28 @@ impl Service {
         self.signed(vec![made], request).await
     }
 
+    async fn changes_page(
+        &self,
+        reader: &Reader,
+        asked: Changes,
+        request: &v1::PagesRequest,
+    ) -> Result<v1::Pages, Status> {
+        self.admit_changes(reader, &asked)?;
+        let wanted = request.anchor.unwrap_or(request.at_least);
+        self.reach((wanted, 0), BLOCK_WAIT).await?;
+        self.wait_for_certificate(Seq::new(wanted)).await?;
+        if request.anchor.is_none() {
+            self.wait_for_changes(&asked, request.wait_ms).await;
+        }
+        let _place = self.page_place().await;
+        self.check_readable()?;
+        let read =
+            Read::stateless(&self.shared, request.anchor.map_or_else(|| self.newest_certified(), Seq::new));
+        let read = self.with_signers(read, true, request).await?;
+        let made = self.slowly(self.page_maker(&read, Question::Changes(asked), request)).await?;
+        self.signed(vec![made], request).await
+    }
+
     async fn wait_for_certificate(&self, height: Seq) -> Result<(), Status> {
         let late = || refuse(Reason::NotCertified, format!("no quorum has signed block {height} yet"));
         self.within(BLOCK_WAIT, self.shared.until_certified(height)).await.ok_or_else(late)
@@ -163,10 +189,24 @@ impl Service {
     async fn begin_pages(&self, request: &v1::PagesRequest) -> Result<Read, Status> {
         self.check_readable()?;
         let anchor = request.anchor.map(Seq::new);
+        self.with_signers(Read::local(&self.shared, anchor), anchor.is_some(), request).await
+    }
+
+    fn signers(&self, request: &v1::PagesRequest) -> usize {
+        let quorums = self.shared.trust.members().quorums();
+        if request.for_file { quorums.strong() } else { quorums.weak() }
+    }
+
+    async fn with_signers(
+        &self,
+        read: Read,
+        is_fixed: bool,
+        request: &v1::PagesRequest,
+    ) -> Result<Read, Status> {
         if request.local {
-            return Ok(Read::local(&self.shared, anchor));
+            return Ok(read);
         }
-        Read::agreed(&self.shared, anchor).await.map_err(|lacks| self.unsigned(&lacks, request))
+        read.signed_by(self.signers(request), is_fixed).await.map_err(|lacks| self.unsigned(&lacks, request))
     }
 
     /// Returns the work of making one page, which must run on a thread of its own.
@@ -178,33 +218,52 @@ impl Service {
     ) -> impl FnOnce(&Self) -> Result<Made, Status> + Send + use<> {
         let (height, mut ballot) = (read.anchor, (!request.local).then(|| read.ballot(question.to_bytes())));
         move |service| {
-            let (state, now) = (service.kept_state(height)?, LedgerTime(service.shared.clock.now_ms()));
+            let now = LedgerTime(service.shared.clock.now_ms());
             ballot.iter_mut().for_each(|ballot| ballot.open(now));
-            let (anchor, page) = (anchor_of(&state), service.answer(&state, &question, now)?);
+            let (anchor, page) = service.answer(height, &question, now)?;
             ballot.iter_mut().for_each(|ballot| ballot.sign(&anchor, &page));
             Ok((anchor, page, ballot))
         }
     }
 
-    fn answer(&self, state: &KeptState, question: &Question, now: LedgerTime) -> Result<Page, Status> {
-        let snapshot = &state.snapshot;
+    fn answer(&self, anchor: Seq, question: &Question, now: LedgerTime) -> Result<(Anchor, Page), Status> {
+        let from_state = |read: &dyn Fn(&KeptState) -> Result<Page, Status>| {
+            let state = self.kept_state(anchor)?;
+            Ok((anchor_of(&state), read(&state)?))
+        };
         match question {
-            Question::Leaves(asked) => self.read_from(snapshot.height, pages::leaves(snapshot, asked)),
-            Question::Call(call) => self.read_from(snapshot.height, pages::call(state, call, now)),
-            Question::Entries(asked) => self.entries_at(snapshot, asked),
+            Question::Leaves(asked) => {
+                from_state(&|state| self.read_from(anchor, pages::leaves(&state.snapshot, asked)))
+            }
+            Question::Call(call) => {
+                from_state(&|state| self.read_from(anchor, pages::call(state, call, now)))
+            }
+            Question::Entries(asked) => from_state(&|state| self.entries_at(&state.snapshot, asked)),
+            Question::Changes(asked) => self.changes_at(anchor, asked),
         }
     }
 
     fn entries_at(&self, state: &Snapshot, Entries { topic, from, limit }: &Entries) -> Result<Page, Status> {
         let length = self.read_from(state.height, state.topic(topic))?.map_or(0, |leaf| leaf.length);
         let read = TopicRead { topic: topic.clone(), from: *from, limit: *limit };
-        let entries = self.topic_entries(&read, (max_entries(*limit), PAGE_BYTES), (length, state.height))?;
+        let entries =
+            self.placed_entries(&read, (max_entries(*limit), PAGE_BYTES), (length, state.height))?;
         let (mut rows, next) = (Writer::untagged(), from.saturating_add(entries.len() as u64));
         if entries.is_empty() && next < length {
             return Err(refuse(Reason::TooOld, format!("this replica has not indexed entry {from} yet")));
         }
-        for v1::TopicEntry { index, entry, txid, height, sender } in &entries {
-            rows.long(&index.to_be_bytes()).long(&[&height.to_be_bytes(), &txid[..], sender, entry].concat());
+        let (key, mut last) = (StateKey::Topic(topic).to_bytes(), (0, LedgerTime(0)));
+        for (v1::TopicEntry { index, entry, txid, height, sender }, position) in entries {
+            if position.is_some() && last.0 != height {
+                last = (height, self.anchor_at(Seq::new(height))?.time);
+            }
+            let (id, sender) = (
+                TransactionId(txid.try_into().unwrap_or_default()),
+                PublicKey(sender.try_into().unwrap_or_default()),
+            );
+            let by = Some(By { index: position.unwrap_or(0), id, sender });
+            Row { key: key.clone(), height, time: last.1, by, event: Event::Appended { index, entry } }
+                .write(&mut rows);
         }
         Ok(Page {
             rows: rows.finish(),
@@ -216,7 +275,7 @@ impl Service {
     pub(crate) fn sign_for_peers(&self, network: Network) {
         let service = self.clone();
         let answer: pages::Answer =
-            Arc::new(move |state, question, now| service.answer(state, question, now).ok());
+            Arc::new(move |anchor, question, now| service.answer(anchor, question, now));
         tokio::spawn(pages::run(self.shared.clone(), network, answer));
     }
 
@@ -264,8 +323,9 @@ impl Service {
     }
 
     fn unsigned(&self, lacks: &Lacks, request: &v1::PagesRequest) -> Status {
-        let has = |lack| lacks.values().any(|found| *found == lack);
-        if let Some(anchor) = request.anchor.filter(|_| has(Lack::Gone)) {
+        let count = |lack| lacks.values().filter(|found| **found == lack).count();
+        let is_of_changes = matches!(Question::from_bytes(&request.questions[0]), Ok(Question::Changes(_)));
+        if let Some(anchor) = request.anchor.filter(|_| count(Lack::Gone) > 0 && !is_of_changes) {
             return state_gone(anchor);
         }
         let describe = |(peer, lack): (&ReplicaId, &Lack)| {
@@ -273,6 +333,7 @@ impl Service {
                 Lack::Away => "is not connected",
                 Lack::Outdated => "runs release 0.4 and needs an upgrade",
                 Lack::Silent => "does not answer",
+                Lack::Gone if is_of_changes => "lacks the blocks or their journal",
                 Lack::Gone => "no longer keeps the state",
                 Lack::Unable => "is behind or busy",
                 Lack::BadTime => "has another time on its clock",
@@ -280,12 +341,13 @@ impl Service {
             };
             format!("{} {what}", self.shared.member_name(*peer))
         };
-        let (needed, others) =
-            (self.shared.trust.members().quorums().weak(), Vec::from_iter(lacks.iter().map(describe)));
-        let outdated = lacks.values().filter(|lack| **lack == Lack::Outdated).count();
-        let is_lasting = usize::from(self.shared.trust.members().count()) - outdated < needed
-            || (outdated > 0 && needed == 1);
-        let reason = if is_lasting { Reason::OldMembers } else { Reason::TooFewSigners };
+        let (needed, others) = (self.signers(request), Vec::from_iter(lacks.iter().map(describe)));
+        let spare = usize::from(self.shared.trust.members().count()) - needed;
+        let reason = match count(Lack::Outdated) {
+            outdated if outdated > spare || (outdated > 0 && needed == 1) => Reason::OldMembers,
+            _ if is_of_changes && count(Lack::Gone) > spare => Reason::NoChanges,
+            _ => Reason::TooFewSigners,
+        };
         refuse(reason, format!("{needed} of the members must sign, but {}", others.join(", ")))
     }
 }

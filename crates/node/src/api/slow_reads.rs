@@ -3,9 +3,9 @@
 
 use crate::api::access_log;
 use crate::api::budget::{Call, Line};
+use crate::api::changes::Watchers;
 use crate::api::contracts::Queries;
 use crate::api::errors;
-use crate::api::http::json::expiry_tables::ExpiryTables;
 use crate::api::pages::Places;
 use crate::api::receipts::Receipts;
 use crate::api::service::Service;
@@ -24,7 +24,7 @@ pub(crate) struct Reading {
     line: Arc<Line>,
     pub(super) queries: Queries,
     pub(super) receipts: Mutex<Receipts>,
-    pub(super) expiry_tables: Arc<ExpiryTables>,
+    pub(super) watchers: Watchers,
     pub(super) places: Places,
     /// The header with which a state was last proven.
     pub(super) last_proven: Mutex<Option<ProvenHeader>>,
@@ -38,7 +38,7 @@ impl Default for Reading {
             line: Arc::default(),
             queries: Queries::default(),
             receipts: Mutex::default(),
-            expiry_tables: Arc::default(),
+            watchers: Watchers::default(),
             places: Places::default(),
             last_proven: Mutex::default(),
         }

@@ -44,9 +44,20 @@ impl Service {
     pub(crate) fn topic_entries(
         &self,
         read: &TopicRead,
+        most: (usize, usize),
+        topic: (u64, Seq),
+    ) -> Result<Vec<TopicEntry>, Status> {
+        Ok(self.placed_entries(read, most, topic)?.into_iter().map(|(entry, _)| entry).collect())
+    }
+
+    /// Like [`Service::topic_entries`], with the position of each entry's transaction in its block. An entry from before
+    /// a reopening has none.
+    pub(crate) fn placed_entries(
+        &self,
+        read: &TopicRead,
         (limit, most_bytes): (usize, usize),
         (length, height): (u64, Seq),
-    ) -> Result<Vec<TopicEntry>, Status> {
+    ) -> Result<Vec<(TopicEntry, Option<u32>)>, Status> {
         // A gap may close during the read, so ask before it too.
         let (before, first) = (self.why_unindexed()?, self.first_block()?);
         let place = |index| -> Result<Option<Place>, Status> {
@@ -63,7 +74,8 @@ impl Service {
         let file = self.shared.inherited.look();
         let inherited = |index| self.shared.inherited.entry(&file, &read.topic, index);
         for index in (read.from..length).take(limit) {
-            let entry = match place(index)? {
+            let found = place(index)?;
+            let entry = match found {
                 Some(place) => last
                     .entry(&read.topic, place, batch)?
                     .zip(last.transaction.as_ref())
@@ -76,7 +88,10 @@ impl Service {
             let Some((height, id, sender, entry)) = entry else { break };
             bytes += entry.len();
             let (txid, sender) = (id.0.to_vec(), sender.0.to_vec());
-            entries.push(TopicEntry { index, entry, txid, height: height.get(), sender });
+            entries.push((
+                TopicEntry { index, entry, txid, height: height.get(), sender },
+                found.map(|place| place.1),
+            ));
             if bytes >= most_bytes || read_bytes.get() >= MAX_READ_BYTES {
                 break;
             }

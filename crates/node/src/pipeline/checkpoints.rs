@@ -135,10 +135,12 @@ fn run(shared: &Shared, core: &Sender<CoreInput>, work: &Receiver<Work>, retenti
                 let seq = state.height;
                 let proof = proof_of_state(shared, seq, certificate);
                 let first = shared.blocks.with(|blocks| blocks.first()).unwrap_or(Seq::ZERO);
+                shared.changes.journal.sync();
                 if shared.or_stop(store.commit(state, proof, first.min(*index_floor))) {
                     shared.metrics.state_written(store.take_written_bytes());
                     shared.metrics.synced("state", start.elapsed());
                     retire_blocks(shared, seq, retention);
+                    shared.changes.journal.prune(first.min(*index_floor));
                 }
             }
             Work::Replace(fetched, done) => {

@@ -16,7 +16,7 @@ use quorate_engine::Event;
 use quorate_ledger::{ApplicationPanic, ExecutedBlock, LedgerError, Machine, StateProof};
 use quorate_storage::blocks::Retention;
 use quorate_storage::steps::{self, BlockStoreRestart};
-use quorate_storage::{BlockStore, RealDisk, StateStore, StoredBlock};
+use quorate_storage::{BlockStore, Journal, RealDisk, StateStore, StoredBlock};
 use quorate_types::{BlockCertificate, Seq, TransactionResult};
 use std::io;
 use std::sync::Arc;
@@ -25,6 +25,7 @@ use std::sync::Arc;
 pub(crate) struct Stores {
     pub(crate) blocks: BlockStore<RealDisk>,
     pub(crate) state: StateStore,
+    pub(crate) journal: Journal,
     pub(crate) machine: Machine,
 }
 
@@ -48,6 +49,7 @@ pub(crate) fn run(
                 let block = execute(&mut machine, shared, seq, batch);
                 corruption.strike(&mut machine);
                 shared.pages.kept.executed(&shared.state);
+                shared.changes.executed(&block);
                 store(shared, &block);
                 shared.or_stop(state_store.index().add_block(&block));
                 post(core, CoreInput::Event(Event::Executed(block)));
@@ -86,8 +88,9 @@ pub(crate) fn run(
                 if let Ok(Err(error)) = shared.blocks.with(BlockStore::sync) {
                     disk_failed("blocks", &error);
                 }
+                let journal = shared.changes.close();
                 let (blocks, state) = shared.blocks.take().zip(shared.state_store.take())?;
-                return Some(Stores { blocks, state, machine });
+                return Some(Stores { blocks, state, journal, machine });
             }
         }
     }
@@ -115,6 +118,7 @@ fn execute(
     if let Err(unknown) = machine.check_rules() {
         program_too_old(&unknown);
     }
+    shared.changes.journal.prepare(machine);
     let block = shared.or_stop(machine.try_execute(seq, batch));
     rules::mark_directory(shared, block.header.time, machine.versions());
     report_panics(shared, &block);
@@ -142,7 +146,11 @@ fn execute_kept(
             program_too_old(&unknown);
         }
         let execute = |blocks: &mut _| {
-            steps::execute_kept((blocks, store, machine), block, height.is_checkpoint(every))
+            steps::execute_kept(
+                (blocks, store, &shared.changes.journal, machine),
+                block,
+                height.is_checkpoint(every),
+            )
         };
         if !shared.or_stop(shared.blocks.with(execute).unwrap_or(Ok(true))) {
             let why = format!("block {height} got a different header when this replica executed it again");

@@ -14,9 +14,10 @@ use quorate_ledger::{Execution, KeptState, Snapshot};
 use quorate_network::{Network, Stream};
 use quorate_proof::page::{Anchor, Call, Leaves, Page, Question};
 use quorate_types::layout::Writer;
-use quorate_types::{LedgerTime, ReplicaId};
+use quorate_types::{LedgerTime, ReplicaId, Seq};
 use std::io;
 use std::sync::{Arc, Mutex};
+use tonic::Status;
 use wire::Frame;
 
 /// Frames up to this size travel with the votes, so that they do not wait behind a state transfer.
@@ -52,8 +53,9 @@ impl Pages {
     }
 }
 
-/// Makes the page for a question from a state, with a limited amount of work. A call runs at the given time.
-pub(crate) type Answer = Arc<dyn Fn(&KeptState, &Question, LedgerTime) -> Option<Page> + Send + Sync>;
+/// Makes the page for a question at an anchor, with a limited amount of work. A call runs at the given time.
+pub(crate) type Answer =
+    Arc<dyn Fn(Seq, &Question, LedgerTime) -> Result<(Anchor, Page), Status> + Send + Sync>;
 
 /// Answers the peers and frees kept states, until the run ends.
 pub(crate) async fn run(shared: Arc<Shared>, network: Network, answer: Answer) {
@@ -90,11 +92,14 @@ const EXAMINED_BYTES: usize = 8 << 20;
 
 pub(crate) fn leaves(
     state: &Snapshot,
-    Leaves { prefix, from, limit, without_values }: &Leaves,
+    Leaves { prefix, from, limit, without_values, is_exact }: &Leaves,
 ) -> io::Result<Page> {
     let (mut writer, mut rows, mut bytes, mut examined_bytes) = (Writer::untagged(), 0, 0, 0);
     for (examined, key) in state.tree.keys(prefix, from).enumerate() {
         let key = key?;
+        if *is_exact && key != *prefix {
+            break;
+        }
         if examined == EXAMINED_KEYS || examined_bytes >= EXAMINED_BYTES || bytes >= PAGE_BYTES {
             return Ok(Page { rows: writer.finish(), next: key });
         }

@@ -5,6 +5,7 @@ use crate::diagnostics::activity::Activity;
 use crate::diagnostics::metrics::Metrics;
 use crate::diagnostics::primaries::Primaries;
 use crate::pipeline::block_holds::BlockHolds;
+use crate::pipeline::changes::Changes;
 use crate::pipeline::channel::lock;
 use crate::pipeline::clock_guard::ClockGuard;
 use crate::pipeline::history::History;
@@ -22,7 +23,7 @@ use quorate_ledger::SharedState;
 use quorate_pbft::{Phase, ReplicaStatus, TwoResults};
 use quorate_proof::TrustRoot;
 use quorate_storage::directory::is_sealed;
-use quorate_storage::{BlockStore, DataDirectory, Handovers, RealDisk, StateStore, TransferFile};
+use quorate_storage::{BlockStore, DataDirectory, Handovers, Journal, RealDisk, StateStore, TransferFile};
 use quorate_types::{MemberSet, ReplicaId, Reservation, Seq};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -104,6 +105,7 @@ pub(crate) struct SharedParts {
     pub(crate) activity: Arc<Activity>,
     pub(crate) blocks: BlockStore<RealDisk>,
     pub(crate) state_store: StateStore,
+    pub(crate) journal: Journal,
     pub(crate) state: SharedState,
     pub(crate) directory: DataDirectory,
     pub(crate) handovers: Handovers<RealDisk>,
@@ -153,6 +155,7 @@ pub(crate) struct Shared {
     pub(crate) is_sealed: bool,
     pub(crate) marks: Marks,
     pub(crate) pages: Pages,
+    pub(crate) changes: Changes,
     /// Signs pages (X8).
     pub(crate) transport: Ed25519Signer,
     /// Notified when the host must know that its state is current.
@@ -225,6 +228,7 @@ impl Shared {
             history: History::default(),
             marks: Marks::default(),
             pages: Pages::default(),
+            changes: Changes::new(parts.journal),
             transport: parts.transport,
             must_catch_up: Notify::new(),
             signer: parts.signer,

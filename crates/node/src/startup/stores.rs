@@ -11,7 +11,7 @@ use quorate_storage::blocks::{Disputed, KeptBlocks};
 use quorate_storage::directory::is_sealed;
 use quorate_storage::migration::{finish, upgrade};
 use quorate_storage::recovery::{self, LedgerSource, Opened, OpenedLedger, Repair, Resumed};
-use quorate_storage::{DataDirectory, Handovers, RealDisk, SegmentedLog};
+use quorate_storage::{DataDirectory, Handovers, Journal, RealDisk, SegmentedLog};
 use quorate_types::{Genesis, LedgerId, Record};
 use std::sync::Arc;
 
@@ -56,6 +56,7 @@ pub(crate) fn open(
         let kept = RealDisk::open(&blocks).and_then(|disk| KeptBlocks::open(disk, ledger, None));
         kept.map_or(Ok(()), |mut kept| kept.remove_below(wanted)).map_err(NodeError::Disk)?;
     }
+    let journal = Journal::open(directory.path(), ledger);
     let mut source = LedgerSource {
         program: &applications().into(),
         genesis,
@@ -65,6 +66,7 @@ pub(crate) fn open(
         retention: section.retention(),
         state: Arc::new(directory.state().and_then(|path| RealDisk::open(&path)).map_err(NodeError::Disk)?),
         sizes: section.tree_sizes(),
+        journal: Some(&journal),
         handovers,
         is_alone: is_sealed(directory.path()),
     };
@@ -98,11 +100,14 @@ pub(crate) fn open(
     if migrates {
         tracing::info!(event = "migration_finished", "the state is migrated");
     }
-    Ok((reported(opened), resumed))
+    Ok((reported(opened, journal), resumed))
 }
 
 /// Logs any repairs that were made while the stores were opened, and returns the stores.
-fn reported(OpenedLedger { blocks, state, machine, opened, disputed }: OpenedLedger<RealDisk>) -> Stores {
+fn reported(
+    OpenedLedger { blocks, state, machine, opened, disputed }: OpenedLedger<RealDisk>,
+    journal: Journal,
+) -> Stores {
     match opened {
         Opened::Intact => {}
         Opened::Installed => tracing::info!(
@@ -123,5 +128,5 @@ fn reported(OpenedLedger { blocks, state, machine, opened, disputed }: OpenedLed
             "block {from} got a different header when this replica executed it again. The replica keeps this block and all later ones as *.disputed, fetches them again from peers, and signs nothing up to block {to}. Test this machine's memory"
         );
     }
-    Stores { blocks, state, machine }
+    Stores { blocks, state, journal, machine }
 }

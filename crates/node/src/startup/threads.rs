@@ -112,6 +112,7 @@ pub(crate) fn start(
         activity,
         blocks: stores.blocks,
         state_store: stores.state,
+        journal: stores.journal,
         state: stores.machine.shared_state(),
         directory,
         handovers,

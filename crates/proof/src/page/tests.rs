@@ -57,7 +57,13 @@ fn a_list_goes_on_until_its_end_or_its_limit() {
 
 #[test]
 fn a_question_has_one_encoding() {
-    let leaves = Leaves { prefix: b"p".to_vec(), from: b"pf".to_vec(), limit: 7, without_values: true };
+    let leaves = Leaves {
+        prefix: b"p".to_vec(),
+        from: b"pf".to_vec(),
+        limit: 7,
+        without_values: true,
+        is_exact: false,
+    };
     let call =
         Call { nonce: [1; 32], sender: PublicKey([2; 32]), contract: "c".into(), payload: b"x".to_vec() };
     assert_eq!(Question::Leaves(leaves.clone()).to_bytes(), b"\x01\x01\0\0\0\x07\0\0\0\x01p\0\0\0\x02pf");
@@ -67,5 +73,5 @@ fn a_question_has_one_encoding() {
         assert!(Question::from_bytes(&bytes[..bytes.len() - 1]).is_err());
         assert!(Question::from_bytes(&[&bytes[..], &[0]].concat()).is_err());
     }
-    assert!(Question::from_bytes(b"\x01\x02\0\0\0\0\0\0\0\0\0\0\0\0").is_err());
+    assert!(Question::from_bytes(b"\x01\x04\0\0\0\0\0\0\0\0\0\0\0\0").is_err());
 }

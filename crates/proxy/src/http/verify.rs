@@ -11,7 +11,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use quorate_api::json::revision;
 use quorate_client::{
-    ErrorCode, Header, LedgerId, ProvenOutcome, StateProof, Transaction, TrustRoot, public_key_to_text,
+    ErrorCode, LedgerId, ProvenOutcome, StateProof, Transaction, TrustRoot, public_key_to_text,
 };
 use quorate_proof::sealed::{DisclosureError, Name, SealError, VerifiedDisclosure};
 use quorate_proof::{Facts, ProofFile, ProofFileError, Subject, VerifiedProof};
@@ -178,38 +178,44 @@ fn proven(
     sealed_on: &[LedgerId],
     expect: Expected,
 ) -> Result<Proven, Problem> {
-    let VerifiedProof { facts, header, .. } =
+    let VerifiedProof { facts, height, time, .. } =
         ProofFile::from_json(text).and_then(|file| file.verify(trust, sealed_on)).map_err(refused)?;
+    let block = (height, time.0);
     Ok(match facts {
         Facts::Receipt(receipt, verified) => {
             let done = ProvenOutcome::new(receipt, verified);
             if let Some((reason, _)) = done.failure().filter(|_| expect == Expected::Committed) {
                 return Err(without_effect(reason.into(), Outcome::executed(&done)));
             }
-            let proven = Proven { outcome: Some(Outcome::executed(&done)), ..Proven::at("receipt", &header) };
+            let proven = Proven { outcome: Some(Outcome::executed(&done)), ..Proven::at("receipt", block) };
             proven.with_content(done.receipt.transaction.transaction)
         }
         Facts::Expiry(expiry, _) if expect == Expected::Committed => {
             return Err(without_effect(ErrorCode::Expired, Outcome::expired(&expiry)));
         }
         Facts::Expiry(expiry, _) => {
-            let proven = Proven { outcome: Some(Outcome::expired(&expiry)), ..Proven::at("expiry", &header) };
+            let proven = Proven { outcome: Some(Outcome::expired(&expiry)), ..Proven::at("expiry", block) };
             proven.with_content(expiry.transaction.transaction)
         }
-        Facts::State(proof) => Proven::at("state", &header).with_leaf(&proof, &trust.genesis().app),
+        Facts::State(proof) => Proven::at("state", block).with_leaf(&proof, &trust.genesis().app),
         Facts::Rights(rights) => {
             let (may_send, may_read) = (Some(rights.may_send()), Some(rights.may_read()));
             let sender = Some(public_key_to_text(&rights.key));
-            Proven { sender, may_send, may_read, ..Proven::at("rights", &header) }
+            Proven { sender, may_send, may_read, ..Proven::at("rights", block) }
         }
-        Facts::Disclosure(value, verified) => Proven::at("disclosure", &header).with_sealed(value, verified),
+        Facts::Disclosure(value, verified) => Proven::at("disclosure", block).with_sealed(value, verified),
+        Facts::Statement(_) => {
+            let why = "the file is a statement of members, whose rows this route cannot show";
+            let problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, ErrorCode::ProofUnreadable, why);
+            return Err(problem.fix("check it with: quorate receipt verify FILE"));
+        }
         _ => return Err(refused(ProofFileError::NoProof(String::new()))),
     })
 }
 
 impl Proven {
-    fn at(kind: &'static str, header: &Header) -> Self {
-        Self { kind, height: header.height.get(), time_ms: header.time.0, ..Self::default() }
+    fn at(kind: &'static str, (height, time_ms): (u64, u64)) -> Self {
+        Self { kind, height, time_ms, ..Self::default() }
     }
 
     fn with_content(self, transaction: Transaction) -> Self {

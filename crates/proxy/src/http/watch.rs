@@ -1,4 +1,4 @@
-//! `watch`: one server-sent event for each verified block with a match.
+//! `watch`: one server-sent event for each block with a match.
 //!
 //! An event's id is the height of its block. A client that sends the last id again misses nothing, and gets
 //! nothing twice.
@@ -15,10 +15,9 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream;
 use quorate_api::json::revision;
 use quorate_client::{
-    BlockChanges, Blocks, Changes, Client, ClientError, TransactionResult, VerifiedBlock, public_key_to_text,
+    BlockRows, Client, ClientError, Event as Did, Row, Selector, StateKey, public_key_to_text,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -34,17 +33,31 @@ const NEAR_BLOCKS: u64 = 16;
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Asked {
-    /// Watch the keys of `kv` that begin with this. May be empty.
+    /// Watch the keys that begin with this, which may be empty. They are those of `kv`, unless `app` names a contract.
     prefix: Option<String>,
     prefix_hex: Option<String>,
     /// Watch the entries of this topic.
     topic: Option<String>,
     topic_hex: Option<String>,
-    /// Watch the committed calls of this contract or application.
+    /// Without `prefix`, watch the committed calls of this contract or application.
     app: Option<String>,
     /// The first block. By default, the watch begins after the newest. The header `Last-Event-ID` goes before
     /// it.
     from_block: Option<u64>,
+    /// With `agreed`, the default, f + 1 members sign the changes. With `proven`, they come from one replica's whole
+    /// blocks, which need the right to read everything, and show no expiries and no keys of contracts.
+    #[serde(default)]
+    #[param(value_type = Option<String>)]
+    consistency: Consistency,
+}
+
+#[derive(Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Consistency {
+    #[default]
+    #[serde(alias = "current")]
+    Agreed,
+    Proven,
 }
 
 /// The data of an event: what one block has done.
@@ -53,10 +66,6 @@ pub(super) struct Event {
     height: u64,
     /// In the block's order.
     changes: Vec<Change>,
-    /// Whether the watch may miss that a key has expired, because the key was set long before its first
-    /// block. If so, the first event comes at once. List the keys then, and treat those that are gone as
-    /// expired.
-    may_miss_expiries: bool,
 }
 
 #[derive(Default, Serialize, ToSchema)]
@@ -95,36 +104,28 @@ pub(super) struct Change {
     output_hex: Option<String>,
 }
 
-enum Source {
-    Keys(Box<Changes>),
-    Topic(Blocks, Vec<u8>),
-    Calls(Blocks, String),
-}
-
 struct Watch {
     service: Service,
-    source: Source,
+    source: quorate_client::Watch,
     /// The client has got all events up to this block.
     height: u64,
     /// The newest block when the watch began.
     newest: u64,
-    /// Held while the watch is far behind, and so may need a subscription of its own at a gateway.
+    /// Held while the watch is far behind, and so reads for itself.
     behind: Option<OwnedSemaphorePermit>,
-    /// `None` until the watch has begun.
-    may_miss_expiries: Option<bool>,
     _place: OwnedSemaphorePermit,
 }
 
-/// Streams changes from verified blocks
+/// Streams every change of some keys, a topic or a contract
 ///
-/// Give one of `prefix`, `topic` and `app`. The `data` of each server-sent event is an `Event`. To resume, send
+/// Give `prefix`, `topic` or `app`, or `app` with `prefix`. The `data` of each server-sent event is an `Event`. To resume, send
 /// the last `id` as `Last-Event-ID`; a stream also has ids without data. A stream that fails ends with an event
 /// of the type `error`, whose data is a `Problem`.
 #[utoipa::path(get, path = "/watch",
     params(Asked, ("Last-Event-ID" = Option<u64>, Header, description = "Begin after this block")),
     responses(
         (status = 200, description = "The stream", content_type = "text/event-stream", body = String),
-        (status = 410, description = "The members have pruned the first block"),
+        (status = 410, description = "The members keep no record of the first block"),
     ),
 )]
 pub(super) async fn watch(
@@ -132,7 +133,7 @@ pub(super) async fn watch(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let Asked { prefix, prefix_hex, topic, topic_hex, app, from_block } = parameters(&uri)?;
+    let Asked { prefix, prefix_hex, topic, topic_hex, app, from_block, consistency } = parameters(&uri)?;
     let subject =
         (join("prefix", prefix, prefix_hex)?, join("topic", topic, topic_hex)?, other_than_kv(app)?);
     let resumed = headers.get("last-event-id").filter(|id| !id.is_empty()).map(|id| {
@@ -140,26 +141,44 @@ pub(super) async fn watch(
         after.ok_or_else(|| Problem::input("`Last-Event-ID` must be the `id` of an event"))
     });
     let (client, from) = (&service.0.client, resumed.transpose()?.or(from_block));
-    let source: Box<dyn FnOnce(u64) -> Source + Send> = match subject {
-        (Some(prefix), None, None) => Box::new(|from| Source::Keys(client.kv().watch(prefix, from).into())),
-        (None, Some(topic), None) => Box::new(|from| Source::Topic(client.blocks(from), topic)),
-        (None, None, Some(app)) => Box::new(|from| Source::Calls(client.blocks(from), app)),
+    let selector = match &subject {
+        (Some(prefix), None, None) => Selector::prefix(StateKey::Kv(prefix)),
+        (Some(prefix), None, Some(app)) => Selector::prefix(StateKey::Of(app, prefix)),
+        (None, Some(topic), None) => Selector::key(StateKey::Topic(topic)),
+        (None, None, Some(app)) => Selector::calls(app, false),
         _ => {
             return Err(Problem::input(
-                "give exactly one of `prefix`, `topic` and `app`; `prefix=` watches all of kv",
+                "give exactly one of `prefix`, `topic` and `app`, or `app` with `prefix`; `prefix=` watches all of kv",
             ));
         }
     };
+    if !selector.is_answerable() {
+        return Err(Problem::input(
+            "members keep the changes of the keys of kv and of contracts, but of no others",
+        ));
+    }
+    if consistency == Consistency::Proven && selector.needs_journaled_writes() {
+        return Err(Problem::input("blocks do not show the keys of a contract, so leave `consistency` out"));
+    }
     let place = service.0.watches.clone().try_acquire_owned();
     let place = place.map_err(|_| Problem::busy("it serves too many watches"))?;
     let (from, newest) = first_block(client, from).await?;
-    let (source, service) = (source(from), service.clone());
+    let open = |from| match client.watch(selector.clone(), from) {
+        watch if consistency == Consistency::Proven => watch.proven(),
+        watch => watch,
+    };
+    // What would end the stream at once gets a status.
+    let tried = from.min(newest).max(1);
+    match tokio::time::timeout(QUIET_LIMIT, open(tried).through(tried.min(newest))).await {
+        Ok(Err(error)) if error.is_pruned() && from > newest => {}
+        Ok(Err(error)) if !matches!(error, ClientError::Unreachable(_)) => return Err(error.into()),
+        _ => {}
+    }
     let watch = Watch {
-        service,
-        source,
+        service: service.clone(),
+        source: open(from),
         height: from - 1,
         newest,
-        may_miss_expiries: None,
         behind: None,
         _place: place,
     };
@@ -188,7 +207,7 @@ fn parameters(uri: &Uri) -> Result<Asked, Problem> {
     Ok(asked)
 }
 
-/// Returns the first block and the newest. Also finds what would end the stream at once, so that the client gets a status for it.
+/// Returns the first block and the newest.
 async fn first_block(client: &Client, from: Option<u64>) -> Result<(u64, u64), Problem> {
     let newest = client.current_height().await?;
     let from = from.unwrap_or(newest + 1).max(1);
@@ -198,11 +217,7 @@ async fn first_block(client: &Client, from: Option<u64>) -> Result<(u64, u64), P
         ))
         .fix("begin at most one block after the newest; an id of another ledger does not count here"));
     }
-    match client.with_timeout(QUIET_LIMIT).block(from.min(newest)).await {
-        Err(error @ ClientError::MayNotRead(_)) => Err(error.into()),
-        Err(error) if error.is_pruned() && from <= newest => Err(error.into()),
-        _ => Ok((from, newest)),
-    }
+    Ok((from, newest))
 }
 
 impl Watch {
@@ -219,11 +234,8 @@ impl Watch {
             // The watch outwaits a block that is on its way. `step` pauses between its attempts.
             let found = found.or_else(|error| if error.is_on_its_way() { Ok(None) } else { Err(error) });
             if let Some(changes) = found? {
-                let (height, may_miss_expiries) = (self.height, self.may_miss_expiries == Some(true));
-                return Ok(format!(
-                    "id: {height}\ndata: {}\n\n",
-                    to_text(&Event { height, changes, may_miss_expiries })
-                ));
+                let height = self.height;
+                return Ok(format!("id: {height}\ndata: {}\n\n", to_text(&Event { height, changes })));
             }
         }
         Ok(self.position())
@@ -236,72 +248,36 @@ impl Watch {
         } else if self.behind.is_none() {
             self.behind = self.service.0.behind.clone().acquire_owned().await.ok();
         }
-        let changes;
-        (self.height, changes) = match &mut self.source {
-            Source::Keys(keys) if self.may_miss_expiries.is_none() => {
-                let has_gap = keys.expiry_gap().await?.is_some();
-                self.may_miss_expiries = Some(has_gap);
-                return Ok(has_gap.then(Vec::new));
-            }
-            Source::Keys(keys) => keys.next_block().await.map(|block| (block.height, of_keys(block)))?,
-            Source::Topic(blocks, topic) => {
-                blocks.next().await.map(|block| (block.header.height.get(), of_topic(&block, topic)))?
-            }
-            Source::Calls(blocks, app) => {
-                blocks.next().await.map(|block| (block.header.height.get(), of_calls(&block, app)))?
-            }
-        };
-        Ok(Some(changes).filter(|changes| !changes.is_empty()))
+        let BlockRows { height, rows, .. } = self.source.next().await?;
+        self.height = height;
+        Ok(Some(Vec::from_iter(rows.into_iter().map(Change::of))).filter(|changes| !changes.is_empty()))
     }
 }
 
-fn of_keys(BlockChanges { height, changes, .. }: BlockChanges) -> Vec<Change> {
-    Vec::from_iter(changes.into_iter().map(|(change, sender)| {
-        let event = match (&change.value, sender) {
-            (Some(_), _) => "put",
-            (None, Some(_)) => "delete",
-            (None, None) => "expire",
+impl Change {
+    fn of(row: Row) -> Self {
+        let base = Self {
+            revision: row.by.map(|by| revision(row.height, by.index)),
+            txid: row.by.map(|by| by.id.to_string()),
+            sender: row.by.map(|by| public_key_to_text(&by.sender)),
+            ..Self::default()
         };
-        let ((key, key_hex), (value, value_hex)) = (split(change.key), split(change.value));
-        let (revision, txid) =
-            sender.map(|_| (revision(height, change.index), change.id.to_string())).unzip();
-        let sender = sender.as_ref().map(public_key_to_text);
-        Change { event, key, key_hex, value, value_hex, revision, txid, sender, ..Change::default() }
-    }))
-}
-
-/// The fields of the transaction at `index`.
-fn made_by(event: &'static str, block: &VerifiedBlock, index: u32) -> Change {
-    let (id, signed, _) = &block.transactions[index as usize];
-    let (txid, sender) = (Some(id.to_string()), Some(public_key_to_text(&signed.transaction.sender)));
-    Change {
-        event,
-        revision: Some(revision(block.header.height.get(), index)),
-        txid,
-        sender,
-        ..Change::default()
-    }
-}
-
-fn of_topic(block: &VerifiedBlock, topic: &[u8]) -> Vec<Change> {
-    let places: HashMap<_, _> = block.transactions.iter().map(|(id, ..)| *id).zip(0..).collect();
-    Vec::from_iter(block.appended().into_iter().filter(|appended| appended.topic == topic).map(|appended| {
-        let (entry, entry_hex) = split(appended.entry);
-        Change {
-            index: Some(appended.place),
-            entry,
-            entry_hex,
-            ..made_by("append", block, places[&appended.id])
+        let (key, key_hex) = split(Some(row.name().into()));
+        match row.event {
+            Did::Appended { index, entry } => {
+                let (entry, entry_hex) = split(entry);
+                Self { event: "append", index: Some(index), entry, entry_hex, ..base }
+            }
+            Did::Called { payload, output, .. } => {
+                let ((request, request_hex), (output, output_hex)) = (split(payload), split(output));
+                Self { event: "call", request, request_hex, output, output_hex, ..base }
+            }
+            Did::Set { value, .. } => {
+                let (value, value_hex) = split(value);
+                Self { event: "put", key, key_hex, value, value_hex, ..base }
+            }
+            Did::Deleted { .. } => Self { event: "delete", key, key_hex, ..base },
+            Did::Expired | Did::Lifetime(_) => Self { event: "expire", key, key_hex, ..base },
         }
-    }))
-}
-
-fn of_calls(block: &VerifiedBlock, app: &str) -> Vec<Change> {
-    let own = (0..).zip(&block.transactions).filter(|(_, (_, signed, _))| signed.transaction.app == app);
-    Vec::from_iter(own.filter_map(|(index, (_, signed, result))| {
-        let TransactionResult::Committed { output } = result else { return None };
-        let ((request, request_hex), (output, output_hex)) =
-            (split(signed.transaction.payload.clone()), split(output.clone()));
-        Some(Change { request, request_hex, output, output_hex, ..made_by("call", block, index) })
-    }))
+    }
 }

@@ -250,7 +250,7 @@ fn a_ledger_without_a_checkpoint_can_be_backed_up() {
     assert_eq!(store.position(), Some(Seq::ZERO));
     let mut blocks = BlockStore::open(RealDisk::open(&opened.blocks()).unwrap(), ledger).unwrap();
     let replayed =
-        replay((&applications().into(), &genesis), &mut blocks, &store, (Seq::ZERO, None)).unwrap();
+        replay((&applications().into(), &genesis), &mut blocks, &store, (Seq::ZERO, None), None).unwrap();
     assert_eq!(replayed.machine.state().header_hash(), machine.state().header_hash());
 }
 

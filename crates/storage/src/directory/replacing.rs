@@ -24,7 +24,7 @@ const ASIDE: &str = "set-aside-";
 /// What a node keeps in its data directory. Other files, such as `lost+found`, are left alone. The
 /// log comes last, because no new directory is made in a place that still has one. `reopened.redb`
 /// stays, because it serves the next directory as well.
-const CONTENTS: [&str; 9] = [
+const CONTENTS: [&str; 10] = [
     META,
     SEALED,
     "blocks",
@@ -33,6 +33,7 @@ const CONTENTS: [&str; 9] = [
     "state.redb.damaged",
     "handovers",
     "transfer",
+    crate::journal::FOLDER,
     "wal",
 ];
 

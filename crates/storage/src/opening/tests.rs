@@ -356,6 +356,7 @@ fn o6_a_replica_starts_from_stores_whose_beginning_was_interrupted_anywhere() {
                     disks.lose_unsynced_writes();
                 }
                 let mut source = LedgerSource {
+                    journal: None,
                     program: &applications().into(),
                     genesis,
                     ledger,

@@ -12,6 +12,7 @@ use crate::blocks::{
 };
 use crate::disk::{Disk, SharedDisk};
 use crate::handovers::Handovers;
+use crate::journal::Journal;
 use crate::log::LogError;
 use crate::state::{self, StateStore, is_damage};
 use crate::steps::prune_at_start;
@@ -39,6 +40,8 @@ pub struct LedgerSource<'a, D> {
     pub retention: Retention,
     pub state: Arc<dyn SharedDisk>,
     pub sizes: TreeSizes,
+    /// Gets the blocks that are executed again.
+    pub journal: Option<&'a Journal>,
     pub handovers: &'a mut Handovers<D>,
     /// Whether the replica cannot expect a state from other members, as an archive cannot.
     pub is_alone: bool,
@@ -257,6 +260,7 @@ impl<D: Disk> LedgerSource<'_, D> {
             &mut blocks,
             &state,
             (local_checkpoint_in(records), certificate.as_ref()),
+            self.journal,
         )?;
         Ok(OpenedLedger { blocks, state, machine, opened, disputed })
     }

@@ -1,11 +1,10 @@
 //! No transaction removes an expired key, so whoever follows blocks must work out in which one it disappears.
 
-use super::{Effect, EffectKind};
 use crate::LedgerTime;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// When keys will expire. For each block, call [`Expiries::take_expired`], and then [`Expiries::apply`] with each
-/// effect.
+/// When keys will expire. For each block, call [`Expiries::take_expired`], and then [`Expiries::set`] with each
+/// [`super::Effect::into_lifetime`].
 #[derive(Debug, Default)]
 pub struct Expiries {
     times: BTreeMap<Vec<u8>, LedgerTime>,
@@ -43,16 +42,10 @@ impl Expiries {
         expired
     }
 
-    /// Follows an effect in a block with `time`.
-    pub fn apply(&mut self, time: LedgerTime, effect: &Effect) {
-        match effect.kind {
-            EffectKind::GivenExpiry(lasts_ms) => {
-                self.set(effect.name.clone(), Some(LedgerTime(time.0.saturating_add(lasts_ms))));
-            }
-            _ if effect.is_write() && self.times.contains_key(&effect.name) => {
-                self.set(effect.name.clone(), None)
-            }
-            _ => {}
-        }
+    /// Forgets the key that expires last, and returns its time.
+    pub fn drop_latest(&mut self) -> Option<LedgerTime> {
+        let (expires, key) = self.due.last()?.clone();
+        self.set(key, None);
+        Some(expires)
     }
 }

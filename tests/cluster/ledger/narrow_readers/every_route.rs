@@ -11,6 +11,7 @@ use quorate_api::v1::read_list_request::{AppScan, ExpiringSince, List};
 use quorate_api::v1::read_local_request::{self as query, Query};
 use quorate_api::{transaction_to, v1};
 use quorate_client::{Operation, Operations, Signer};
+use quorate_proof::changes::{Changes, Selector};
 use quorate_proof::page::{Call, Entries, Leaves, Question};
 use quorate_types::roles::{Grant, RoleKey, Verb};
 use quorate_types::{LedgerTime, SignedTransaction, StateKey, Transaction};
@@ -91,6 +92,13 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
         Question::Leaves(Leaves { prefix: prefix.to_bytes(), from: from.to_bytes(), ..Leaves::default() })
     };
     let whole = |prefix| leaves(prefix, prefix);
+    let changes = |selectors: &[Selector], expect| {
+        pages(
+            &[Question::Changes(Changes { selectors: selectors.into(), from: 1, skip: 0, to: u64::MAX })],
+            expect,
+        )
+    };
+    let own_changes = Selector { kinds: 7, ..Selector::prefix(StateKey::Kv(b"acme/")) };
     let query_of = |sent: &SignedTransaction| {
         let sender = sent.transaction.sender;
         Question::Call(Call { nonce: [1; 32], sender, contract: "count".into(), payload: Vec::new() })
@@ -130,6 +138,16 @@ fn grpc_calls(known: &Known) -> Vec<(&'static str, Vec<u8>, Expect)> {
         pages(&[whole(StateKey::Of("kv", &[4]))], Hidden),
         pages(&[whole(StateKey::Of("count", b""))], Refused),
         pages(&[whole(StateKey::Of("", b""))], Works),
+        changes(std::slice::from_ref(&own_changes), Shows("Shared")),
+        changes(&[Selector::key(StateKey::Topic(b"acme/k"))], Shows(OWN)),
+        changes(&[Selector::prefix(StateKey::Topic(b"acme/"))], Shows("Shared")),
+        changes(&[Selector::history(StateKey::Kv(b"acme/shared"))], Shows("Shared")),
+        changes(&[own_changes, Selector::key(StateKey::Kv(b"other"))], Hidden),
+        changes(&[Selector::prefix(StateKey::Kv(b"acme"))], Hidden),
+        changes(&[Selector::prefix(StateKey::Topic(b""))], Hidden),
+        changes(&[Selector::expiries()], Refused),
+        changes(&[Selector::calls("count", true)], Refused),
+        changes(&[Selector::prefix(StateKey::Of("count", b""))], Refused),
         local(Query::Session(session), Works),
         local(Query::KvExpiring(expiring), Refused),
         local(Query::KvExpiring(query::KvExpiring::default()), Hidden),
@@ -304,6 +322,8 @@ async fn no_route_shows_a_reader_what_lies_outside_its_range() {
     let names = ["other".to_owned(), format!("acme.{MARKER}"), format!("acme0{MARKER}")];
     let secrets = Operations(names.iter().flat_map(|name| stored(name, MARKER)).collect());
     let foreign = commit(&other, other.sign(&secrets).unwrap()).await;
+    let shared = [stored("acme/shared", "Shared"), stored(&format!("acme1{MARKER}"), MARKER)].concat();
+    commit(&other, other.sign(&Operations(shared)).unwrap()).await;
     deploy_counter(&ledger.net);
     let write = || ledger.post(&other.sign(&Operations(vec![put("other", MARKER)])).unwrap());
     while write()["height"].as_u64().unwrap() < 17 {}

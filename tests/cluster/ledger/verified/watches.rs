@@ -57,7 +57,7 @@ fn a_resumed_watch_has_no_gap_and_no_repeat() {
             while changes.len() < 120 {
                 let event;
                 (last, event) = next(&mut open(turns.next().unwrap(), query, Some(last)).0);
-                assert_eq!([&event["height"], &event["may_miss_expiries"]], [&json!(last), &json!(false)]);
+                assert_eq!(event["height"], last);
                 changes.extend(event["changes"].as_array().unwrap().clone());
             }
             if query == "topic=n" {
@@ -133,8 +133,11 @@ fn awkward_keys_come_back_unchanged_and_each_kind_of_change_is_told() {
         [&call["request"], &call["output"], &call["txid"]],
         [&json!("a"), &json!("1"), &called["txid"]]
     );
+    let written = next(&mut open(&proxy, "app=count&prefix=&from_block=1", None).0).1["changes"][0].take();
+    assert_eq!([&written["event"], &written["txid"]], [&json!("put"), &called["txid"]]);
     for query in [
         "",
+        "app=coord&prefix=",
         "prefix=%ff",
         "prefix=a&topic=b",
         "prefix=a&from=1",
@@ -167,6 +170,6 @@ fn a_watch_says_what_pruning_has_taken() {
     let mut watch = open(&proxy, "prefix=k", set["height"].as_u64()).0;
     while next(&mut watch).1["changes"][0]["event"] != "expire" {}
     caller.put("other", "");
-    let (id, event) = next(&mut open(&proxy, "prefix=k", set["height"].as_u64()).0);
-    assert_eq!(event, json!({ "height": id, "changes": [], "may_miss_expiries": true }));
+    let (_, event) = next(&mut open(&proxy, "prefix=k", set["height"].as_u64()).0);
+    assert_eq!(event["changes"], json!([{ "event": "expire", "key": "k" }]), "the key has left the state");
 }

@@ -3,23 +3,26 @@
 mod documents;
 mod keys;
 
-use crate::checks::application;
+use crate::checks::{application, has_past};
 use crate::commands::ledger::contract::Switch;
-use crate::commands::ledger::receipt::write_proof;
+use crate::commands::ledger::kv::deliver;
+use crate::commands::ledger::receipt::{PastValue, write_proof};
 use crate::context::Context;
-use crate::escape::shown;
+use crate::escape::{shell_word, shown};
 use crate::failure::{Failure, Result};
 use crate::governance::council::Council;
 use crate::governance::progress::More;
 use crate::governance::roles::addition_of;
 use crate::governance::roles::outlook::is_coord_upgraded;
 use crate::governance::wait::Wait;
+use crate::moment;
 use crate::names::{self, word};
 use crate::pages::Consistency;
 use crate::schema::{Schema, Time};
+use crate::watch::{EventId, Feed, Watch};
 use clap::Subcommand;
-use documents::{APP_GET, APP_KEYS, APP_LIST, Application, Applications, Got, Pair};
-use quorate_client::{Client, ErrorCode};
+use documents::{APP_GET, APP_KEYS, APP_LIST, APP_WATCH, Application, Applications, Got, Pair};
+use quorate_client::{Client, ErrorCode, Moment, Selector};
 use quorate_types::roles::LedgerChange;
 use quorate_types::{StateKey, coord, operation};
 use std::ffi::OsString;
@@ -46,6 +49,11 @@ pub(crate) enum App {
         /// KEY is written in hex, with two digits for each byte
         #[arg(long)]
         hex: bool,
+        /// Read the key as it was after a past block or time: 812, 2027-01-15, friday, '2h ago'
+        ///
+        /// Members sign the answer. A day means its end. Days and times are in UTC, unless they have an offset.
+        #[arg(long, value_name = "BLOCK|TIME", value_parser = moment::parse)]
+        at: Option<Moment>,
         /// Write the proof of the answer to this file; `receipt verify` checks it
         #[arg(long, value_name = "FILE")]
         receipt: Option<PathBuf>,
@@ -58,6 +66,27 @@ pub(crate) enum App {
         after_help = "Examples:\n  quorate app keys --app tokens balance/\n  quorate app keys --hex 62616c --limit 10"
     )]
     Keys(keys::Keys),
+    /// Print writes to the keys of a contract as they are committed
+    ///
+    /// The watch needs only the right to read what it watches. It also shows what a contract writes for a message from
+    /// another. Members know the writes since their upgrade to release 0.5.
+    #[command(after_help = "Example:\n  quorate app watch --app tokens --prefix balance/")]
+    Watch {
+        /// Key; by default, all keys
+        #[arg(value_name = "KEY", conflicts_with = "prefix")]
+        name: Option<OsString>,
+        /// Watch all keys with this prefix
+        #[arg(long)]
+        prefix: Option<OsString>,
+        /// Application or contract; by default, the application of the genesis
+        #[arg(long, value_name = "NAME")]
+        app: Option<String>,
+        /// KEY and --prefix are written in hex, with two digits for each byte
+        #[arg(long)]
+        hex: bool,
+        #[command(flatten)]
+        watch: Watch,
+    },
     /// Add a built-in application to the ledger, for good
     ///
     /// A ledger whose genesis names another application can thus gain keys, topics and locks (kv).
@@ -88,7 +117,12 @@ pub(crate) enum App {
 
 pub(crate) async fn run(context: &Context, command: App) -> Result {
     match command {
-        App::Get { name, app, hex, receipt } => get(context, (app, name), hex, receipt).await,
+        App::Get { name, app, hex, at, receipt } => get(context, (app, name), hex, (at, receipt)).await,
+        App::Watch { name, prefix, app, hex, watch: options } => {
+            let is_exact = name.is_some();
+            let key = key_from(name.or(prefix).unwrap_or_default().into_vec(), hex, "key")?;
+            watch(context, app, (&key, is_exact), &options).await
+        }
         App::Keys(asked) => keys::run(context, asked).await,
         App::Add { name, wait } => {
             names::check_new(&name)?;
@@ -125,7 +159,7 @@ async fn list(context: &Context, consistency: &Consistency) -> Result {
 }
 
 /// The bytes of a key on the command line. `what` is the noun for the error.
-fn key_from(given: Vec<u8>, is_hex: bool, what: &str) -> Result<Vec<u8>> {
+pub(super) fn key_from(given: Vec<u8>, is_hex: bool, what: &str) -> Result<Vec<u8>> {
     if !is_hex {
         return Ok(given);
     }
@@ -157,32 +191,51 @@ async fn get(
     context: &Context,
     (app, name): (Option<String>, OsString),
     hex: bool,
-    receipt: Option<PathBuf>,
+    (at, receipt): (Option<Moment>, Option<PathBuf>),
 ) -> Result {
     let key = key_from(name.into_vec(), hex, "key")?;
     let client = context.client(None).await?;
     let application = other_than_kv(&client, app, &key, "quorate kv get KEY").await?;
     let state_key = StateKey::Of(&application, &key);
-    let read = client.read_current(&[state_key]).await?;
-    if let Some(path) = &receipt {
-        write_proof(&client, &state_key, &read, path)?;
-    }
-    let (header, signers) = (&read.state.header, read.state.certificate.signatures.len());
-    let Some(value) = read.state.leaves.first().and_then(|leaf| leaf.value.as_deref()) else {
+    let (value, (height, time), signers, why_absent) = if let Some(at) = at {
+        let mut past = PastValue::read(context, &client, (state_key, at), receipt.as_deref()).await?;
+        let value = past.stated.rows.pop().and_then(|row| row.value);
+        (value, (past.stated.height, past.stated.time), past.signers, past.why_absent())
+    } else {
+        let read = client.read_current(&[state_key]).await?;
+        receipt.map_or(Ok(()), |path| write_proof(&client, &state_key, &read, &path))?;
+        let (header, signers) = (&read.state.header, read.state.certificate.signatures.len());
+        let why = format!("proven absent in block {} by {signers} members", header.height);
+        (read.leaf(0).map(<[u8]>::to_vec), (header.height.get(), header.time), signers, why)
+    };
+    let Some(value) = value else {
         return Err(Failure::new(ErrorCode::NotFound)
             .what(format!("the application {application} has no key {}", shown(&key)))
-            .why(format!("proven absent in block {} by {signers} members", header.height))
+            .why(why_absent)
             .fix("check the key: the source code of the application says which keys it sets"));
     };
-    let document = APP_GET.of(&Got {
-        application,
-        pair: Pair::of(&key, value),
-        height: header.height.get(),
-        block_time: Time::of(header.time.0),
-        signers,
-    });
-    context.output.value(&document, value);
+    let got =
+        Got { application, pair: Pair::of(&key, &value), height, block_time: Time::of(time.0), signers };
+    context.output.value(&APP_GET.of(&got), &value);
     Ok(())
 }
 
-pub(super) const DOCUMENTS: &[Schema] = &[APP_GET.schema(), APP_KEYS.schema(), APP_LIST.schema()];
+async fn watch(
+    context: &Context,
+    app: Option<String>,
+    (key, is_exact): (&[u8], bool),
+    options: &Watch,
+) -> Result {
+    let client = context.client(None).await?;
+    let app = other_than_kv(&client, app, key, "quorate kv watch KEY").await?;
+    has_past(&app)?;
+    let selector = Selector { is_exact, ..Selector::prefix(StateKey::Of(&app, key)) };
+    let subject =
+        format!("app watch --app {app} {}{}", if is_exact { "" } else { "--prefix " }, shell_word(key));
+    let feed = Feed::open(context, &client, options, subject).await?;
+    let changes = client.watch(selector, feed.height()).into();
+    deliver((context, &client), (feed, changes), (&APP_WATCH, None), false).await
+}
+
+pub(super) const DOCUMENTS: &[Schema] =
+    &[APP_GET.schema(), APP_KEYS.schema(), APP_LIST.schema(), APP_WATCH.schema_with::<EventId>()];

@@ -10,7 +10,7 @@ use crate::output::{Format, short, time};
 use crate::pages::note_rest;
 use crate::schema::{Document, Hash, Schema, Sender, Time};
 use crate::watch::EventId;
-use crate::watch::{Event, Watch, blocks, senders};
+use crate::watch::{Event, Feed, Place, Watch, senders};
 use clap::Subcommand;
 use quorate_client::{Client, VerifiedBlock};
 use serde::Serialize;
@@ -58,14 +58,24 @@ pub(crate) async fn run(context: &Context, command: Block) -> Result {
         }
         Block::List { from, limit } => list(context, &client, from, limit).await,
         Block::Watch { watch } => {
-            let event = |block: &VerifiedBlock, (), place, names: &KeyNames| {
-                let document = BLOCK_WATCH.of(&document(&client, block, names));
+            let mut feed = Feed::open(context, &client, &watch, "block watch".to_owned()).await?;
+            let (mut blocks, mut names) = (client.blocks(feed.height()), KeyNames::default());
+            loop {
+                let block = feed.wait(async || blocks.next().await).await?;
+                if context.output.shows_names() {
+                    names.add(&client, senders(&block)).await;
+                }
+                let (document, place) =
+                    (BLOCK_WATCH.of(&document(&client, &block, &names)), Place::Number(0));
                 let (header, count) = (&block.header, block.transactions.len());
                 let line = Some(format!("{}  {}  {count} transactions", header.height, time(header.time.0)));
                 let (key, value) = (Vec::new(), block.hash.to_string().into_bytes());
-                Event { place, document, line, kind: "block", key, value, revision: None, index: None }
-            };
-            blocks(context, &client, (&watch, "block watch".to_owned()), |_| vec![()], event).await
+                let event =
+                    Event { place, document, line, kind: "block", key, value, revision: None, index: None };
+                if !feed.deliver(header.height.get(), vec![event]).await? {
+                    return Ok(());
+                }
+            }
         }
     }
 }

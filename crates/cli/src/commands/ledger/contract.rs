@@ -21,8 +21,7 @@ use crate::outcome::Write;
 use crate::pages::Consistency;
 use crate::runtime::online;
 use crate::schema::Schema;
-use crate::watch::EventId;
-use crate::watch::Watch;
+use crate::watch::{EventId, Source, Watch};
 use call::Request;
 use clap::Subcommand;
 use project::Template;
@@ -87,19 +86,25 @@ pub(crate) enum Contract {
         request: Request,
         #[command(flatten)]
         consistency: Consistency,
+        /// Let a quorum of members sign the answer, and write it to this file; `receipt verify` checks it
+        #[arg(long, value_name = "FILE")]
+        receipt: Option<PathBuf>,
     },
-    /// Print each committed call of a contract with its output, from verified blocks
+    /// Print each committed call of a contract with its output
     ///
-    /// A block shows only the contract that a transaction calls, and no messages between contracts.
+    /// The watch shows only the contract that a transaction calls, and no messages between contracts. It needs the
+    /// right to read all keys of the contract.
     Watch {
         /// Name of the contract
         #[arg(required_unless_present = "command")]
         name: Option<String>,
-        /// Print failed calls too
+        /// Print failed calls too, which needs the right to read everything
         #[arg(long)]
         failed: bool,
         #[command(flatten)]
         watch: Watch,
+        #[command(flatten)]
+        source: Source,
     },
     /// Remove uploads that no contract and no waiting proposal uses
     ///
@@ -126,9 +131,11 @@ pub(super) fn run(context: &Context, command: Contract) -> Result {
         Contract::Test { folder, arguments } => replay::test(context.output, &folder, &arguments),
         Contract::Deploy(asked) => online(asked.run(context)),
         Contract::Call { request, dry_run, write } => online(call::call(context, request, dry_run, &write)),
-        Contract::Query { request, consistency } => online(call::query(context, request, &consistency)),
-        Contract::Watch { name, failed, mut watch } => {
-            online(call::watch(context, &watch.name(name, "contract")?, failed, &watch))
+        Contract::Query { request, consistency, receipt } => {
+            online(call::query(context, request, &consistency, receipt.as_deref()))
+        }
+        Contract::Watch { name, failed, mut watch, source } => {
+            online(call::watch(context, &watch.name(name, "contract")?, failed, (&watch, &source)))
         }
         Contract::Prune => online(deploy::prune(context)),
         Contract::List(consistency) => online(show::list(context, &consistency)),

@@ -3,20 +3,25 @@
 mod document;
 
 use crate::archive::{Predecessor, is_archive, or_way};
-use crate::checks::has_keys;
+use crate::checks::{application, has_keys, has_past};
+use crate::commands::ledger::app::key_from;
+use crate::commands::ledger::receipt::{collect, save};
 use crate::commands::ledger::tx::is_pruned;
 use crate::context::Context;
 use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
-use crate::outcome::look_up;
+use crate::outcome::{look_up, with_progress};
 use crate::output::{Format, List, Output, time};
 use crate::safe_files;
 use crate::schema::Schema;
 use clap::Args;
 use document::{HISTORY, WriteDocument, Writes};
 use quorate_api::json::{Bytes, revision};
-use quorate_client::{Client, ClientError, ErrorCode, KeyHistory, Outcome, PastWrite, TopicHistory};
+use quorate_client::{
+    Client, ClientError, ErrorCode, KeyHistory, Outcome, PastWrite, StateKey, TopicHistory,
+};
+use quorate_types::operation;
 use quorate_types::text_file::is_control;
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -34,6 +39,12 @@ pub(crate) struct History {
     /// Show who appended the entries of this topic
     #[arg(long)]
     pub(crate) topic: Option<OsString>,
+    /// KEY is a key of this contract or custom application
+    #[arg(long, value_name = "NAME", conflicts_with = "topic")]
+    pub(crate) app: Option<String>,
+    /// KEY is written in hex, with two digits for each byte
+    #[arg(long, requires = "app")]
+    pub(crate) hex: bool,
     /// Do not search blocks below this height
     #[arg(long, value_name = "HEIGHT", conflicts_with = "topic")]
     pub(crate) down_to: Option<u64>,
@@ -58,6 +69,9 @@ pub(crate) struct Range {
     /// Save the receipt of each write in this directory; `receipt verify` checks it
     #[arg(long, value_name = "DIR")]
     pub(crate) receipts: Option<PathBuf>,
+    /// Let a quorum of members sign that these are all writes, and write that to this file; `receipt verify` checks it
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["limit", "before", "consistency"])]
+    pub(crate) receipt: Option<PathBuf>,
 }
 
 /// A revision, a height or the index of an entry.
@@ -92,6 +106,12 @@ const COLUMNS: [&str; 6] = ["WRITE", "TIME", "HOW", "NAME", "KEY", "VALUE"];
 /// The widths of the columns on a terminal. They are fixed, because each write is printed as soon as it
 /// is found.
 const WIDTHS: [usize; 6] = [10, 24, 13, 10, 62, 0];
+
+impl History {
+    fn app(&self) -> &str {
+        self.app.as_deref().unwrap_or(operation::APP)
+    }
+}
 
 enum Source {
     Key(KeyHistory),
@@ -129,7 +149,7 @@ impl Source {
         match self {
             Self::Key(_) if first <= down_to.unwrap_or(1) => None,
             Self::Key(_) => Some(format!(
-                "the list is complete from block {first} on: no reachable gateway still has older blocks"
+                "the list is complete from block {first} on: the gateways keep no record of older writes"
             )),
             Self::Topic(_) if first == 0 => None,
             Self::Topic(_) => Some(format!(
@@ -140,16 +160,27 @@ impl Source {
     }
 }
 
-pub(crate) async fn run(context: &Context, asked: History) -> Result {
+pub(crate) async fn run(context: &Context, mut asked: History) -> Result {
+    if let Some(name) = asked.name.take() {
+        asked.name = Some(OsString::from_vec(key_from(name.into_vec(), asked.hex, "key")?));
+    }
     let client = context.client(None).await?;
-    has_keys(&client).await?;
+    match asked.app.clone() {
+        None => has_keys(&client).await?,
+        named => has_past(&application(&client, named).await?)?,
+    }
+    if let Some(path) = &asked.range.receipt {
+        // The list ends where the file does.
+        asked.range.before =
+            Some(Place { number: save_statement(context, &client, &asked, path).await?, index: None });
+    }
     let (subject, mut source) = source(&client, &asked)?;
     if let Some(directory) = &asked.range.receipts {
         std::fs::create_dir_all(directory).map_err(|error| Failure::io(directory, &error))?;
     }
     let (mut names, mut documents, mut last) = (KeyNames::default(), Vec::new(), None);
     let (mut is_over, mut has_named_creation) = (false, false);
-    let mut patience = asked.topic.is_none().then_some(NOTE_AFTER);
+    let mut patience = (asked.topic.is_none() && asked.app.is_none()).then_some(NOTE_AFTER);
     let is_export = matches!(context.output.format, Format::Csv | Format::Records);
     let mut export = is_export.then(|| List::new(context.output, Value::Null, "writes", &COLUMNS));
     let limit = asked.range.limit.or(std::io::stdout().is_terminal().then_some(TERMINAL_LIMIT));
@@ -244,6 +275,29 @@ pub(crate) async fn run(context: &Context, asked: History) -> Result {
     lack.map_or(Ok(()), Err)
 }
 
+/// Saves the whole history. Returns the block, or the index of the entry, that follows it.
+async fn save_statement(context: &Context, client: &Client, asked: &History, path: &Path) -> Result<u64> {
+    let name = asked.topic.clone().or(asked.name.clone()).unwrap_or_default().into_vec();
+    let key =
+        if asked.app() == operation::APP { StateKey::Kv(&name) } else { StateKey::Of(asked.app(), &name) };
+    let statement = match asked.topic {
+        Some(_) => with_progress(context, client.topic_statement(&name, 0)).await,
+        None => {
+            collect(context, "--down-to", client.history_statement(key, asked.down_to.unwrap_or(1))).await
+        }
+    };
+    let statement = statement.map_err(|failure| match failure.code {
+        ErrorCode::Pruned | ErrorCode::LimitExceeded if asked.topic.is_none() => {
+            failure.fix("or save only the later writes: --down-to HEIGHT")
+        }
+        _ => failure,
+    })?;
+    save(&statement, path)?;
+    let stated =
+        statement.stated().map_err(|why| Failure::new(ErrorCode::AnswerInvalid).why(why.to_string()))?;
+    Ok(if asked.topic.is_some() { stated.rows.len() as u64 } else { stated.height + 1 })
+}
+
 /// Fails if `source` may begin before the newest write. An archive has no quorum, but no later writes either.
 async fn need_newest(client: &Client, source: &Source) -> Result {
     let Some(height) = source.stale_at() else { return Ok(()) };
@@ -313,7 +367,7 @@ fn source(client: &Client, asked: &History) -> Result<(Vec<u8>, Source)> {
         return Ok((topic, Source::Topic(history)));
     }
     let key = asked.name.clone().unwrap_or_default().into_vec();
-    let mut history = client.kv().history(&key[..]);
+    let mut history = client.app_history(asked.app(), &key[..]);
     if let Some(before) = asked.range.before {
         history = history.before(before.number, before.index);
     }

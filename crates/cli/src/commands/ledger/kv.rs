@@ -5,6 +5,9 @@ mod get;
 mod prefix;
 mod watch;
 
+pub(crate) use documents::Changed;
+pub(crate) use watch::deliver;
+
 use crate::checks::{has_keys, named};
 use crate::commands::ledger::bulk::{self, Import};
 use crate::commands::ledger::history::{self, History, Range};
@@ -16,7 +19,7 @@ use crate::outcome::{Committed, Fence, Write, line, write_with};
 use crate::pages::{Listing, Pages, Part, Prefix};
 use crate::schema::{Document, Schema, Time, Written};
 use crate::values;
-use crate::watch::{EventId, Watch};
+use crate::watch::{EventId, Source, Watch};
 use clap::Subcommand;
 use documents::{KV_CAS, KV_DELETE, KV_DELETE_PREFIX, KV_GET, KV_LIST, KV_PUT, KV_WATCH, ListedKey};
 use get::Get;
@@ -125,9 +128,8 @@ pub(crate) enum Kv {
     Import(Import),
     /// Print changes of keys as they are committed
     ///
-    /// Verifies a proof for each change, and never skips a write or a deletion. A watch that starts
-    /// at a past block may miss the expiry of a key that was set long before. It then says so when it
-    /// starts, and the JSON field `may_miss_expiries` is true.
+    /// The watch delivers every write, deletion and expiry, or fails and says how to go on. It needs only the right
+    /// to read what it watches.
     #[command(after_help = "To read a key and then every later change, without a gap:\n  quorate kv get \
                             config --consistency current    # names its block on stderr, here 41\n  quorate \
                             kv watch config --from-block 42\n\nTo pass every change on, despite failures and \
@@ -144,6 +146,8 @@ pub(crate) enum Kv {
         prefix: Option<OsString>,
         #[command(flatten)]
         watch: Watch,
+        #[command(flatten)]
+        source: Source,
         #[command(flatten)]
         open: WatchOpen,
         /// Write only the new values, byte for byte, with nothing between them
@@ -233,13 +237,17 @@ pub(crate) async fn run(context: &Context, command: Kv) -> Result {
         Kv::Import(asked) => bulk::import(context, asked).await,
         Kv::Get(asked) => get::run(context, &asked).await,
         Kv::History { name, down_to, range } => {
-            history::run(context, History { name: Some(name), topic: None, down_to, range }).await
+            history::run(
+                context,
+                History { name: Some(name), topic: None, app: None, hex: false, down_to, range },
+            )
+            .await
         }
         Kv::List { prefix, keys_only, part } => list(context, prefix.into_vec(), keys_only, part).await,
-        Kv::Watch { name, prefix, watch: options, open, raw } => {
+        Kv::Watch { name, prefix, watch: options, source, open, raw } => {
             let name = name.map(key).transpose()?;
             let prefix = prefix.map(OsString::into_vec).unwrap_or_default();
-            watch::follow(context, &options, (name.as_deref(), &prefix), &open, raw).await
+            watch::follow(context, (&options, &source), (name.as_deref(), &prefix), &open, raw).await
         }
     }
 }

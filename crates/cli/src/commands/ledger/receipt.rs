@@ -1,8 +1,11 @@
-//! `quorate receipt`: checks and shows receipts, expiry proofs and state proofs offline.
+//! `quorate receipt`: checks and shows receipts, statements and other proofs offline.
 
 mod disclosure;
 mod documents;
 mod notary;
+mod statement;
+
+pub(crate) use statement::{PastValue, collect, save};
 
 use crate::commands::ledger::sealing::{Open, SealedOn};
 use crate::commands::ledger::tx::{Contents, operation_texts, result_text};
@@ -21,7 +24,8 @@ use clap::{Args, Subcommand};
 use documents::{
     DISCLOSURE_VERIFY, EXPIRY_SHOW, EXPIRY_VERIFY, ExpiryDocument, ExpiryShown, ExpiryVerified, RECEIPT_SHOW,
     RECEIPT_VERIFY, RIGHTS_SHOW, RIGHTS_VERIFY, ReceiptShown, ReceiptVerified, RightsShown, RightsVerified,
-    STATE_SHOW, STATE_VERIFY, StateDocument, StateShown, StateVerified, Unverified, Valid,
+    STATE_SHOW, STATE_VERIFY, STATEMENT_SHOW, STATEMENT_VERIFY, StateDocument, StateShown, StateVerified,
+    StatementShown, StatementVerified, Unverified, Valid,
 };
 use notary::{Claim, Found};
 use quorate_client::sealed::Disclosure;
@@ -33,6 +37,7 @@ use quorate_types::state::split_namespace;
 use quorate_types::text_file::TextFileError;
 use quorate_types::{LedgerId, RegistryMode, StateKey, TransactionResult, operation};
 use serde_json::Value;
+use statement::StatedDocument;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -261,6 +266,19 @@ fn verify(
             signed.print(context, &RIGHTS_VERIFY.of(&found), &rights_text(&rights), None);
         }
         (Facts::Disclosure(value, proven), None) => disclosure::print(context, &signed, &value, &proven),
+        (Facts::Statement(stated), None) => {
+            let found = StatementVerified { stated: StatedDocument::of(&stated), valid: signed.valid() };
+            let (ledger, name) = (trust.ledger(), word(&trust.genesis().name));
+            context.output.checks(&STATEMENT_VERIFY.of(&found), || {
+                format!(
+                    "valid  {}\n  ledger   {name} {ledger}\n  stated   by {signed} with their transport keys; no Merkle proof",
+                    statement::text(&stated)
+                )
+            });
+        }
+        (Facts::Statement(_), Some(claim)) => {
+            return Err(claim.refused("it is a statement of members, whose rows you can read without --file"));
+        }
         (Facts::Expiry(..), Some(claim)) => {
             return Err(claim.refused("it is about a transaction that never ran"));
         }
@@ -402,6 +420,15 @@ fn show(context: &Context, path: &Path) -> Result {
             context.output.data(&found, || state_text(&state, &subject));
             return Ok(());
         }
+        ProofFile::Statement(file) => {
+            let stated = file.stated().map_err(|error| invalid(path, &error.to_string()))?;
+            let found = StatementShown {
+                stated: StatedDocument::of(&stated),
+                unverified: Unverified::of(file.ledger),
+            };
+            context.output.data(&STATEMENT_SHOW.of(&found), || statement::text(&stated));
+            return Ok(());
+        }
         ProofFile::Key(key) => return show_key(context, path, &key),
         _ => return Err(unknown_kind(path)),
     };
@@ -456,4 +483,6 @@ pub(super) const DOCUMENTS: &[Schema] = &[
     RIGHTS_VERIFY.schema(),
     STATE_SHOW.schema(),
     STATE_VERIFY.schema(),
+    STATEMENT_SHOW.schema(),
+    STATEMENT_VERIFY.schema(),
 ];

@@ -4,7 +4,6 @@ mod check;
 mod failures;
 mod follow;
 mod health;
-mod moment;
 mod query;
 mod start;
 

@@ -14,7 +14,7 @@ use crate::failure::{Failure, Result};
 use crate::outcome::{Fence, Write, line};
 use crate::pages::{Listing, Pages, Part, Prefix, or_local};
 use crate::schema::{Schema, Written};
-use crate::watch::{EventId, Watch};
+use crate::watch::{EventId, Source, Watch};
 use clap::Subcommand;
 use clap::builder::PossibleValue;
 use documents::{ListedTopic, TOPIC_APPEND, TOPIC_LIST, TOPIC_READ, TOPIC_WATCH};
@@ -88,13 +88,15 @@ pub(crate) enum Topic {
     },
     /// Print entries as they are committed
     ///
-    /// The command verifies a proof for each entry, and never skips an entry.
+    /// The watch never skips an entry, and needs only the right to read the topic.
     Watch {
         /// Name of the topic
         #[arg(required_unless_present = "command")]
         topic: Option<OsString>,
         #[command(flatten)]
         watch: Watch,
+        #[command(flatten)]
+        source: Source,
         #[command(flatten)]
         open: WatchOpen,
         /// Write only the entries, byte for byte, with nothing between them
@@ -169,11 +171,16 @@ pub(crate) async fn run(context: &Context, command: Topic) -> Result {
             Err(with_old_entries(&read.client, failure).await)
         }
         Topic::History { topic, range } => {
-            history::run(context, History { name: None, topic: Some(topic), down_to: None, range }).await
+            history::run(
+                context,
+                History { name: None, topic: Some(topic), app: None, hex: false, down_to: None, range },
+            )
+            .await
         }
         Topic::List { prefix, part } => list(context, prefix.into_vec(), part).await,
-        Topic::Watch { topic, mut watch, open, raw } => {
-            watch::follow(context, &watch.name(topic, "topic")?.into_vec(), &watch, &open, raw).await
+        Topic::Watch { topic, mut watch, source, open, raw } => {
+            watch::follow(context, &watch.name(topic, "topic")?.into_vec(), (&watch, &source), &open, raw)
+                .await
         }
     }
 }

@@ -1,10 +1,9 @@
-// The calls of one contract, from verified blocks.
-import { Loops } from "../streams/loop.js";
-import { sharedBlocks } from "../streams/shared.js";
-import { nextHeight } from "../streams/strays.js";
+// The calls of one contract.
+import { CALLS, FAILED_CALLS } from "../format/changes.js";
+import { appKey } from "../format/leaves.js";
+import { watch } from "../streams/stream.js";
 import { decodeJson } from "./payloads.js";
 
-/** @import { Block } from "../ledger/blocks.js" */
 /** @import { Core } from "../ledger/core.js" */
 /**
  * A call that the ledger has executed. All fields are proven.
@@ -21,70 +20,18 @@ import { decodeJson } from "./payloads.js";
  */
 
 /**
- * Read it with `for await`. It has no gaps or repetitions, and a new loop goes on where the last one ended, also after
- * a `BlocksError`.
+ * @param {Core} core @param {string} name @param {import("../streams/stream.js").WatchOptions & { failed?: boolean }} options
+ * @returns {import("../streams/stream.js").Stream<Call>}
  */
-export class Calls {
-  #core;
-  #name;
-  #next;
-  #kinds;
-  #loops;
-  /** @type {Call[]} */
-  #ready = [];
-  /** @type {Promise<bigint> | null} */
-  #begun = null;
-
-  /**
-   * @param {Core} core @param {string} name @param {bigint | null} from
-   * @param {{ failed?: boolean, signal?: AbortSignal }} options
-   */
-  constructor(core, name, from, { failed = false, signal }) {
-    this.#core = core;
-    this.#name = name;
-    this.#next = from;
-    this.#kinds = failed ? ["committed", "failed"] : ["committed"];
-    this.#loops = new Loops(signal, core.closed);
-  }
-
-  /**
-   * Fixes the stream's first block, and returns its height. The first loop does this too. Await it before a call that
-   * a watch without `from` must see.
-   */
-  begin() {
-    return (this.#begun ??= this.#begin().catch((error) => {
-      this.#begun = null;
-      throw error;
-    }));
-  }
-
-  async #begin() {
-    const scope = this.#loops.scope();
-    try {
-      return (this.#next = (this.#next ?? (await nextHeight(this.#core, scope.signal))) || 1n);
-    } finally {
-      scope.end();
-    }
-  }
-
-  [Symbol.asyncIterator]() {
-    return this.#loops.run(this.#ready, (signal) => this.#follow(signal));
-  }
-
-  /** @param {AbortSignal} signal */
-  async *#follow(signal) {
-    const first = await this.begin();
-    for await (const { block } of sharedBlocks(this.#core, this.#next ?? first, signal)) {
-      this.#next = block.header.height + 1n;
-      yield this.#callsIn(block);
-    }
-  }
-
-  /** @param {Block} block @returns {Call[]} */
-  #callsIn({ header: { height, timeMs }, transactions }) {
-    return transactions.flatMap(({ txid, transaction: { app, sender, payload }, result: { kind, output } }, index) => {
-      if (app !== this.#name || kind === "void" || !this.#kinds.includes(kind)) return [];
-      return [{ kind, height, index, timeMs, txid, sender, payload, output, value: decodeJson(output) }];
-    });
-  }
+export function watchCalls(core, name, options) {
+  const selector = {
+    kinds: CALLS | (options.failed ? FAILED_CALLS : 0),
+    isExact: true,
+    key: appKey(name, new Uint8Array()),
+  };
+  return watch(core, selector, options, (row) => {
+    if (!("payload" in row)) return [];
+    const { how: kind, height, index, timeMs, txid, sender, payload, output } = row;
+    return [{ kind, height, index, timeMs, txid, sender, payload, output, value: decodeJson(output) }];
+  });
 }

@@ -1,6 +1,7 @@
 // A handle for one contract: its calls, its queries, its keys and its record.
 import { InputError } from "../errors.js";
-import { asU64 } from "../format/bytes.js";
+import { asBytes } from "../format/bytes.js";
+import { selectorOf } from "../format/changes.js";
 import { asContractName } from "../format/contracts.js";
 import { appKey } from "../format/leaves.js";
 import { keyBytes } from "../format/operations.js";
@@ -12,7 +13,9 @@ import { committed } from "../ledger/outcome.js";
 import { asLevel } from "../ledger/pages.js";
 import { readLeaf } from "../ledger/values.js";
 import { sleep } from "../wire/waiting.js";
-import { Calls } from "./calls.js";
+import { KeyHistory } from "../streams/history.js";
+import { changesOf, watch } from "../streams/stream.js";
+import { watchCalls } from "./calls.js";
 import { decodeJson, encodeRequest } from "./payloads.js";
 import { MAX_RECENT, recentCalls } from "./recent.js";
 import { provenRecord } from "./records.js";
@@ -125,12 +128,31 @@ export class Contract {
   /**
    * The contract's committed calls from the block `from` on; by default from the next new block. With `failed`, also
    * those that have failed. It shows only the transactions that name this contract, and no messages from other
-   * contracts. A watch reads whole blocks, so on a private ledger its key needs the right to read all applications.
-   * @param {{ from?: bigint | number, failed?: boolean, signal?: AbortSignal }} [options]
+   * contracts. On a private ledger, its key needs the right to read all keys of the contract, or with `failed` everything.
+   * @param {import("../streams/stream.js").WatchOptions & { failed?: boolean }} [options]
    */
   watch(options = {}) {
-    checkOptions(options, ["from", "failed", "signal"]);
-    return new Calls(this.#core, this.name, options.from === undefined ? null : asU64(options.from, "from"), options);
+    checkOptions(options, ["from", "failed", "guarantee", "signal"]);
+    return watchCalls(this.#core, this.name, options);
+  }
+
+  /**
+   * Every write to the contract's keys with a prefix, as the client's `watch` gives those of `kv`. That includes the
+   * writes for messages from other contracts.
+   * @param {BytesLike} [prefix] @param {{ from?: bigint | number, signal?: AbortSignal }} [options]
+   */
+  watchKeys(prefix = "", options = {}) {
+    checkOptions(options, ["from", "signal"]);
+    return watch(this.#core, selectorOf(appKey(this.name, asBytes(prefix, "the prefix")), false), options, changesOf);
+  }
+
+  /**
+   * The writes of one of the contract's keys, newest first. Members know those since their upgrade to release 0.5.
+   * @param {BytesLike} key @param {import("../streams/history.js").HistoryOptions} [options]
+   */
+  history(key, options = {}) {
+    checkOptions(options, ["before", "downTo", "maxBlocks", "signal"]);
+    return new KeyHistory(this.#core, appKey(this.name, asBytes(key, "the key")), options);
   }
 
   /**

@@ -34,11 +34,11 @@ export function isAgreed(count, gateways, faults) {
 }
 
 /**
- * Whether a gateway has refused a block because it has pruned it, or given it up.
+ * Whether a gateway has refused a block because it has pruned it, has given it up, or lacks its journal.
  * @param {Error} error
  */
 export function saysRemoved(error) {
-  return error instanceof NoAnswerError && (error.reason === "BLOCK_PRUNED" || error.reason === "ENTRY_PRUNED");
+  return error instanceof NoAnswerError && ["BLOCK_PRUNED", "ENTRY_PRUNED", "NO_CHANGES"].includes(error.reason ?? "");
 }
 
 /**

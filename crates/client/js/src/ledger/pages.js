@@ -1,4 +1,4 @@
-// Reads the pages of lists and queries from the state after one block (X8).
+// Reads the pages of lists, queries and changes as of one block (X8).
 import { ClientError, InputError, ProofError, ReadDeniedError, RemovedError } from "../errors.js";
 import { asU64, quoted } from "../format/bytes.js";
 import { REGISTRY_KEY } from "../format/leaves.js";
@@ -74,19 +74,24 @@ export class Pages {
   #at;
   #access;
   #retries;
+  #once;
+  /** Why the gateways have given no pages, after an error. @type {Failure[]} */
+  failures = [];
 
   /**
    * @param {Core} core @param {Question[]} questions @param {Level} level
-   * @param {{ at?: bigint | null, access?: Access, retries?: boolean }} [own] The block of an earlier list, the access
-   *   of a call's sender, and whether to ask again if no gateway has enough signatures.
+   * @param {{ at?: bigint | null, access?: Access, retries?: boolean, once?: { prefer?: Gateway, waitMs: number } }} [own]
+   *   The block of an earlier list, the access of a call's sender, and whether to ask again if no gateway has enough
+   *   signatures. With `once`, the pages end with the first answer, for which a gateway may wait.
    */
-  constructor(core, questions, level, { at = null, access, retries = true } = {}) {
+  constructor(core, questions, level, { at = null, access, retries = true, once } = {}) {
     this.#core = core;
     this.#questions = questions;
     this.#level = level;
     this.#at = at;
     this.#access = access;
     this.#retries = retries;
+    this.#once = once;
     this.#begin();
   }
 
@@ -141,12 +146,20 @@ export class Pages {
     const [core, local] = [this.#core, this.#level.guarantee === "local"];
     const anchor = this.#source?.anchor.height ?? this.#at;
     const questions = this.#open.map(({ question }) => questionBytes(question));
-    const request = { questions, atLeast: anchor ?? (await this.#lowest(signal)), anchor, local };
-    const hedging = { hedgeMs: LIST_HEDGE_MS, prefer: this.#source?.gateway };
+    const { prefer = this.#source?.gateway, waitMs = 0 } = this.#once ?? {};
+    const request = {
+      questions,
+      atLeast: anchor ?? (await this.#lowest(signal)),
+      anchor,
+      local,
+      waitMs,
+      forFile: false,
+    };
+    const hedging = { hedgeMs: LIST_HEDGE_MS + waitMs, waitMs, prefer };
     const ask = () => race(core, (gateway, signal) => this.#ask(gateway, request, signal), signal, hedging);
     let result = await ask();
     for (let pauseMs = MIN_PAUSE_MS; "failures" in result; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-      const { failures } = result;
+      const failures = (this.failures = result.failures);
       if (local || !this.#retries || isLasting(core, failures)) throw noPages(core, failures, local);
       await sleep(pauseMs, signal).catch((error) => {
         throw error instanceof TimeUp ? noPages(core, failures, local) : error;
@@ -156,7 +169,7 @@ export class Pages {
       if ("failures" in result && signal.aborted && !result.failures.some(isLie)) result = { failures };
     }
     const { pages, open, ...source } = result.found;
-    [this.#source, this.#open] = [{ gateway: result.gateway, ...source }, open];
+    [this.#source, this.#open] = [{ gateway: result.gateway, ...source }, this.#once ? [] : open];
     for (const page of pages) this.#aheadBytes += weight(page);
     this.#ahead.push(...pages);
     // Without signatures, a gateway could send empty pages for ever.
@@ -166,7 +179,8 @@ export class Pages {
   /** The lowest block that meets the guarantee. @param {AbortSignal} signal */
   async #lowest(signal) {
     const { guarantee, atLeast, maxAgeMs } = this.#level;
-    if (guarantee === "local" || (guarantee === "proven" && atLeast > 0n && maxAgeMs === undefined)) return atLeast;
+    if (guarantee === "local" || this.#once || (guarantee === "proven" && atLeast > 0n && maxAgeMs === undefined))
+      return atLeast;
     try {
       const read = await readState(this.#core, [REGISTRY_KEY], { guarantee, atLeast, maxAgeMs }, signal);
       return read?.state.header.height ?? 0n;

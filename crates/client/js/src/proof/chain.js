@@ -141,12 +141,12 @@ function certificateFromFile(field, { epoch, height, hash }) {
 }
 
 /** @param {Handover} handover */
-function handoverToFile({ header, certificate, next }) {
+export function handoverToFile({ header, certificate, next }) {
   return { header: headerToFile(header), certificate: certificateToFile(certificate), next_members: hex(next.leaf()) };
 }
 
 /** @param {Field} field */
-function handoverFromFile(field) {
+export function handoverFromFile(field) {
   const file = field.fields("header", "certificate", "next_members");
   const header = headerFromFile(file.header);
   const next = file.next_members.as((leaf) => MemberSet.fromLeaf(leaf.bytes()));

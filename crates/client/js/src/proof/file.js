@@ -5,21 +5,22 @@ import { equal, quoted } from "../format/bytes.js";
 import { Field } from "../format/field.js";
 import { Genesis, parseGenesis } from "../format/genesis.js";
 import { parseJson } from "../format/json.js";
-import { MAX_TEXT_BYTES, kindOfFile, textFrom } from "../format/text-file.js";
+import { kindOfFile, textFrom } from "../format/text-file.js";
 import { withJson } from "../json-form.js";
 import { Expiry } from "./expiry.js";
 import { Receipt } from "./receipt.js";
 import { KeyProof, StateProof } from "./state.js";
+import { MembersStatement } from "./statement.js";
 import { Trust } from "./trust.js";
 
 /** @typedef {import("../format/text-file.js").FileContents} FileContents */
 /** @typedef {{SCHEMA: string, fromFields: (json: Field) => unknown}} Kind */
-/** @typedef {Receipt | StateProof | KeyProof | Expiry} Proof */
+/** @typedef {Receipt | StateProof | KeyProof | Expiry | MembersStatement} Proof */
 /** @typedef {Awaited<ReturnType<Proof["verify"]>>} VerifiedProof */
 
-/** A larger file is refused unread. Compare a file's size with this before you load it. */
-export const MAX_PROOF_BYTES = MAX_TEXT_BYTES;
-const KINDS = [Receipt, StateProof, KeyProof, Expiry];
+/** A larger file is refused unread. Compare a file's size with this before you load it. A statement has 32 MiB in hex. */
+export const MAX_PROOF_BYTES = 80 << 20;
+const KINDS = [Receipt, StateProof, KeyProof, Expiry, MembersStatement];
 const HOW_TO_GET_ONE = "commands write one with --receipt FILE";
 
 /**
@@ -61,7 +62,7 @@ function kindOf(json, kinds) {
   if (typeof schema !== "string") throw new LayoutError(`it is JSON without the field "schema"; ${HOW_TO_GET_ONE}`);
   if (schema === "quorate.disclosure.v1") throw new LayoutError("it is a disclosure, which verifyDisclosure checks");
   if (KINDS.some(({ SCHEMA }) => SCHEMA === schema)) throw new LayoutError(`it has the schema ${quoted(schema)}`);
-  if (/^quorate\.(receipt|state|rights|expiry|disclosure)\.v\d+$/.test(schema)) {
+  if (/^quorate\.(receipt|state|rights|expiry|disclosure|statement)\.v\d+$/.test(schema)) {
     throw new LayoutError(`this program does not know the version in its schema ${quoted(schema)}`);
   }
   const source = schema.startsWith("quorate.") ? "a report, as --json prints it," : "JSON";
@@ -110,7 +111,7 @@ async function checkKnownHandovers(handovers, trust) {
 
 /**
  * What to verify a file with, unless the file is from another ledger or a fork.
- * @param {Pick<Receipt, "header" | "handovers">} chain
+ * @param {Pick<Receipt, "handovers"> & { header: { ledger: Uint8Array } }} chain
  * @param {Genesis | Trust | FileContents} genesis
  */
 export async function trustFor({ header, handovers }, genesis) {
@@ -130,5 +131,6 @@ export async function trustFor({ header, handovers }, genesis) {
  */
 export async function verifyProof(contents, genesis) {
   const proof = readProof(contents);
+  if (proof instanceof MembersStatement) return proof.verify(await trustFor({ ...proof, header: proof }, genesis));
   return proof.verify(await trustFor(proof instanceof Receipt ? proof : proof.state, genesis));
 }

@@ -2,6 +2,8 @@
 
 import { ProofError } from "../errors.js";
 import { compare, equal, startsWith } from "../format/bytes.js";
+import { changesAfter } from "../format/changes.js";
+import { Reader } from "../format/layout.js";
 import { pageBytes, questionBytes, rowsOf } from "../format/page.js";
 import { verifyStrict } from "../format/signatures.js";
 
@@ -24,26 +26,36 @@ export function checkAnchor({ height, blockTimeMs, headerHash }, { atLeast, anch
  * Throws unless f + 1 members of the last known epoch have signed the page. A standby does not count (P2).
  * @param {Trust} trust @param {Anchor} anchor @param {Question} question @param {Page & { votes: Vote[] }} page
  */
-export async function checkVotes(trust, anchor, question, page) {
-  const [set, { votes }] = [trust.members, page];
-  const counts = votes.every(({ member }, at) => set.counts(member) && member > (votes[at - 1]?.member ?? -1));
-  if (counts && votes.length > set.faults) {
-    const signed = await pageBytes(trust, anchor, questionBytes(question), page);
-    const verdicts = votes.map(({ member, signature }) =>
-      verifyStrict(set.members[member].transport, signed, signature),
-    );
-    if ((await Promise.all(verdicts)).every(Boolean)) return;
-  }
+export async function checkVotes({ ledger, epoch, members: set }, anchor, question, page) {
+  if (await isSigned({ ledger, epoch, set }, anchor, question, page, set.faults + 1)) return;
   throw new ProofError("too few members have signed its page for this question and block", "statement");
 }
 
 /**
+ * @param {{ ledger: Uint8Array, epoch: bigint, set: Trust["members"] }} signers @param {Anchor} anchor
+ * @param {Question} question @param {Page & { votes: Vote[] }} page @param {number} needed
+ */
+export async function isSigned(signers, anchor, question, page, needed) {
+  const [{ set }, { votes }] = [signers, page];
+  const counts = votes.every(({ member }, at) => set.counts(member) && member > (votes[at - 1]?.member ?? -1));
+  if (!counts || votes.length < needed) return false;
+  const signed = await pageBytes(signers, anchor, questionBytes(question), page);
+  const verdicts = votes.map(({ member, signature }) => verifyStrict(set.members[member].transport, signed, signature));
+  return (await Promise.all(verdicts)).every(Boolean);
+}
+
+/**
  * Throws unless the keys of a page ascend within the list, and lead to a later page. Returns the question for what
- * follows: null at the end of a list, at its limit, and for what is no list.
+ * follows: null at the end of a list, at its limit, and for a call.
  * @param {Question} question @param {Page} page
  * @returns {Question | null}
  */
 export function questionAfter(question, page) {
+  if ("selectors" in question) return changesAfter(question, page.next);
+  if ("topic" in question && question.limit === 0 && page.next.length > 0) {
+    const from = Reader.whole(page.next, (reader) => reader.u64());
+    return from > question.from ? { ...question, from } : null;
+  }
   if (!("prefix" in question)) return null;
   const [{ prefix, from, limit }, { next }] = [question, page];
   const keys = rowsOf(page).map(({ key }) => key);

@@ -3,6 +3,7 @@
 import { InputError, ReadDeniedError, RemovedError } from "../errors.js";
 import { concat, equal } from "../format/bytes.js";
 import { Reader } from "../format/layout.js";
+import { kvKey } from "../format/leaves.js";
 import { readBlock } from "../ledger/blocks.js";
 import { readHeaders } from "../ledger/headers.js";
 import { askLocal, proveState } from "../ledger/state.js";
@@ -134,7 +135,7 @@ async function pastWrite(core, { kind, name }, stored, index, signal) {
     const entry = at === null ? null : await authoredEntry(core, name, at, signal);
     return entry && equal(entry.entry, stored) ? entry : null;
   }
-  for await (const write of new KeyHistory(core, name, { signal })) {
+  for await (const write of new KeyHistory(core, kvKey(name), { signal })) {
     if (write.value && equal(write.value, stored)) return write;
     progress(signal);
   }

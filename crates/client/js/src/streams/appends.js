@@ -10,7 +10,7 @@ import { provenReceipt } from "../ledger/receipts.js";
 import { askLocal } from "../ledger/state.js";
 import { Scope, progress } from "../wire/waiting.js";
 import { committedOperations } from "./effects.js";
-import { callsAtOnce } from "./history.js";
+import { callsAtOnce } from "./past.js";
 
 /** @import { Header } from "../format/header.js" */
 /** @import { Core } from "../ledger/core.js" */

@@ -11,14 +11,13 @@ import { InputError, ProofError, QuorateError } from "../errors.js";
 import { asU64, equal } from "../format/bytes.js";
 import { decodeTopic, topicAfter } from "../format/leaves.js";
 import { topicBytes } from "../format/operations.js";
-import { decodeEntry, rowsOf } from "../format/page.js";
 import { withJson } from "../json-form.js";
 import { conclusion, isAgreed, saysOnItsWay, saysReadDenied, saysRemoved } from "../ledger/failures.js";
 import { MAX_ITEMS, collected } from "../ledger/lists.js";
-import { Pages, asLevel } from "../ledger/pages.js";
 import { provenTopic } from "../ledger/values.js";
 import { progress } from "../wire/waiting.js";
 import { Appends, RUN_BYTES, listedPage } from "./appends.js";
+import { signedEntries } from "./past.js";
 import { Pace } from "./pace.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
@@ -127,15 +126,9 @@ class Reading {
 
   /** @param {bigint} from @param {bigint} end @param {boolean} retries */
   async #signed(from, end, retries) {
-    const question = { topic: this.#topic, from, limit: Math.min(Number(end - from), MAX_ITEMS) };
-    const pages = new Pages(this.#core, [question], asLevel({ since: this.#leaf.height }), { retries });
-    const page = await this.#core.within(this.#options, (signal) => pages.next(signal));
-    return pages.decode(page, () => {
-      const found = page ? rowsOf(page).map(decodeEntry) : [];
-      // Otherwise a faulty primary of a pair could keep the caller's loop going.
-      if (found.length === 0) throw new ProofError("it sends no entry");
-      return found.map((one) => entryOf(one.index, one.entry, one, NOTHING));
-    });
+    const span = this.#span(from, end);
+    const found = await this.#core.within(this.#options, (signal) => signedEntries(this.#core, span, retries, signal));
+    return found.map((one) => entryOf(one.place, one.value, one, NOTHING));
   }
 
   /** @param {bigint} from @param {bigint} end */

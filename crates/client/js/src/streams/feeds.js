@@ -26,7 +26,7 @@ import { certifiedHeight, isOutvoted, isStray } from "./strays.js";
 /** @import { Gateway } from "../ledger/gateway.js" */
 /** @import { Core } from "../ledger/core.js" */
 
-const GRANT_BLOCKS = "a watch reads whole blocks, so an operator must run: quorate role allow ROLE read --all-apps";
+const GRANT_BLOCKS = "whole blocks show everything, so an operator must run: quorate role allow ROLE read --all-apps";
 // Each time the caller has waited this long for blocks in total, the client asks the gateways how far they are.
 const PERIOD_MS = 2_000;
 // A race costs bandwidth. While a stream stays behind, the periods between two races double, up to this number.
@@ -47,13 +47,14 @@ export class BlocksError extends ClientError {
    * @param {Failure[]} failures
    * @param {boolean} isRemoved
    * @param {boolean} [isReplaced] Whether the gateways serve another ledger.
+   * @param {{ isOfRows?: boolean }} [kind] Whether the client has asked for a block's changes, and not for all of it.
    */
-  constructor(height, failures, isRemoved, isReplaced = false) {
+  constructor(height, failures, isRemoved, isReplaced = false, { isOfRows = false } = {}) {
     const lie = caughtLie(failures);
     const isDenied = failures.some((one) => hasStatus(one, "UNAUTHENTICATED"));
     const refusal = isRemoved ? RemovedError.CODE : isDenied ? ReadDeniedError.CODE : undefined;
     const code = isReplaced ? OTHER_LEDGER : (lie?.code ?? refusal);
-    const fix = code === ReadDeniedError.CODE && failures.some(saysReadDenied) ? `; ${GRANT_BLOCKS}` : "";
+    const fix = code === ReadDeniedError.CODE && !isOfRows && failures.some(saysReadDenied) ? `; ${GRANT_BLOCKS}` : "";
     super(`no gateway sends block ${height}${code ? ` (${code})` : ""}: ${summary(failures)}${fix}`, {
       code,
       ...(lie && { cause: lie }),

@@ -1,31 +1,34 @@
-// Lists who wrote a key, newest first. The state holds only the last write, so the client reads blocks backwards.
+// Lists who wrote a key, newest first. The state holds only the last write, so the client reads the key's rows backwards.
 
 import { InputError, RemovedError } from "../errors.js";
 import { asU64 } from "../format/bytes.js";
-import { decodeValue, kvKey } from "../format/leaves.js";
-import { keyBytes } from "../format/operations.js";
-import { checkedBlock, newestBlock, provenHeader } from "../ledger/blocks.js";
+import { LIFETIMES, selectorOf, userName } from "../format/changes.js";
+import { decodeValue } from "../format/leaves.js";
+import { newestBlock } from "../ledger/blocks.js";
 import { proveState } from "../ledger/state.js";
-import { checkHash } from "./feed.js";
 import { Loops } from "./loop.js";
+import { PastRows, firstBlockAt } from "./past.js";
 import { agreedPredecessor } from "./predecessor.js";
-import { Walk, stepsOf } from "./walk.js";
 
-/** @import { BytesLike } from "../format/bytes.js" */
-/** @import { Block } from "../ledger/blocks.js" */
+/** @import { ChangeRow, WriteKind } from "../format/changes.js" */
 /** @import { Core } from "../ledger/core.js" */
-/** @import { PastWrite } from "./walk.js" */
-
-/** A large answer on a slow link may take this long, as long as it keeps arriving. */
-export const DOWNLOAD_LIMIT_MS = 300_000;
-
 /**
- * How many calls a history makes at once. A transport without streams has few connections.
- * @param {Core} core
+ * One write of a key. When a key expires, the ledger removes it without a transaction.
+ * `index` is then null, and `sender` and `txid` are those of the transaction that set the expiry time.
+ * @typedef {object} PastWrite
+ * @property {WriteKind | "expire"} how
+ * @property {Uint8Array | null} value Null if the key was deleted or has expired.
+ * @property {bigint} height
+ * @property {number | null} index The position of the transaction in its block.
+ * @property {bigint} timeMs
+ * @property {Uint8Array} sender The public key that signed the transaction.
+ * @property {Uint8Array} txid
+ * @property {boolean} created Whether the key was absent before this transaction. Any older writes belong to a key of
+ *   the same name that was deleted or has expired. The search for them may read back to block 1. False for contracts.
  */
-export function callsAtOnce(core) {
-  return core.transport.streams === false ? 3 : 8;
-}
+
+/** The first run of blocks has this many. After a run without a write, the length doubles. */
+const [FIRST_RUN, LONGEST_RUN] = [16, 1_024];
 
 /**
  * A leaf of the newest state. If no quorum answers, the state is proven too, but may be old.
@@ -71,17 +74,19 @@ export class KeyHistory {
   #downTo;
   #maxBlocks;
   #loops;
-  #walk = new Walk();
+  #source;
+  /** @type {ChangeRow[]} The rows that are read, but not yet looked at. The next is the last. */
+  #rows = [];
+  /** @type {bigint | null} The last block in which the next rows' value can have expired; null after its last lifetime. */
+  #lastsUntil = null;
   /** @type {PastWrite[]} */
   #ready = [];
   /** @type {bigint | null} The highest block that has not been read. */
   #top = null;
-  /** @type {Uint8Array | null} Its hash, if a proven block has named it. */
-  #topHash = null;
 
   /**
    * @param {Core} core
-   * @param {BytesLike} key
+   * @param {Uint8Array} key A state key.
    * @param {HistoryOptions} options
    */
   constructor(core, key, { before, downTo = 1n, maxBlocks = Infinity, signal }) {
@@ -93,7 +98,8 @@ export class KeyHistory {
     // Keys expire before any transaction of a block is executed, so an expiry has the place -1.
     this.#before = before === undefined ? null : { height: asU64(height, "before"), index: index ?? -1 };
     this.#core = core;
-    this.#key = keyBytes(key);
+    this.#key = key;
+    this.#source = new PastRows(core, selectorOf(key, true, LIFETIMES));
     this.#maxBlocks = maxBlocks;
     this.#downTo = asU64(downTo, "downTo") || 1n;
     this.#loops = new Loops(signal, core.closed);
@@ -101,7 +107,7 @@ export class KeyHistory {
 
   /** The search has found every write in this block and above. Null until it has begun. */
   get completeFrom() {
-    return this.#top === null ? null : this.#top + 1n;
+    return this.#top === null ? null : (this.#rows.at(-1)?.height ?? this.#top) + 1n;
   }
 
   [Symbol.asyncIterator]() {
@@ -111,14 +117,23 @@ export class KeyHistory {
 
   /** @param {AbortSignal} signal */
   async *#search(signal) {
-    const top = (this.#top ??= await this.#begin(signal));
-    const count = Math.min(Number(top - this.#downTo) + 1, this.#maxBlocks);
+    this.#top ??= this.#lastsUntil = await this.#begin(signal);
     try {
-      for await (const block of backwards(this.#core, top, this.#topHash, count, signal)) {
-        const { header } = block;
-        this.#top = header.height - 1n;
-        this.#topHash = header.parent.slice();
-        yield this.#walk.writes(header, stepsOf(block, this.#key)).filter((write) => this.#isWanted(write));
+      for (let [left, run] = [this.#maxBlocks, FIRST_RUN]; ;) {
+        while (this.#rows.length > 0) yield (await this.#step(signal)).filter((write) => this.#isWanted(write));
+        const top = /** @type {bigint} */ (this.#top);
+        const count = Math.min(Number(top - this.#downTo) + 1, left, run);
+        if (count <= 0) break;
+        try {
+          this.#rows = await this.#source.read(top - BigInt(count - 1), top, signal);
+          [this.#top, left] = [top - BigInt(count), left - count];
+          run = this.#rows.length > 0 ? FIRST_RUN : Math.min(2 * run, LONGEST_RUN);
+        } catch (error) {
+          // The gateways may keep the newer part of the run.
+          if (!(error instanceof RemovedError) || count === 1) throw error;
+          const kept = Number(top - (error.firstKept ?? 0n)) + 1;
+          run = kept < count ? Math.max(kept, 1) : count >> 1;
+        }
       }
       this.ended = this.#top < 1n ? "complete" : this.#top < this.#downTo ? "downTo" : "maxBlocks";
     } catch (error) {
@@ -129,11 +144,25 @@ export class KeyHistory {
     }
   }
 
+  /** Takes the next row. A lifetime gives a write only if the key has expired by it. @param {AbortSignal} signal @returns {Promise<PastWrite[]>} */
+  async #step(signal) {
+    const [row, until] = [this.#rows[this.#rows.length - 1], this.#lastsUntil];
+    const isOpen = row.how === "lifetime" && until !== null;
+    const ended = isOpen ? await firstBlockAt(this.#core, row.expiresMs, row.height + 1n, until, signal) : null;
+    this.#rows.pop();
+    this.#lastsUntil = "created" in row ? row.height : null;
+    if (row.how === "expire") return [];
+    const [{ sender, txid }, { height, timeMs }] = [row, ended ?? row];
+    if (ended) return [{ how: "expire", value: null, height, timeMs, index: null, sender, txid, created: false }];
+    if (!("created" in row)) return [];
+    return [{ how: row.how, value: row.value, height, index: row.index, timeMs, sender, txid, created: row.created }];
+  }
+
   /** @param {AbortSignal} signal */
   async #begin(signal) {
-    const { height, timeMs, leaf, unproven } = await newestLeaf(this.#core, kvKey(this.#key), signal);
+    const { height, timeMs, leaf, unproven } = await newestLeaf(this.#core, this.#key, signal);
     this.unproven = unproven;
-    const stored = decodeValue(leaf, timeMs);
+    const stored = userName(this.#key).app === "kv" ? decodeValue(leaf, timeMs) : null;
     // A key without an expiry time has not changed since its last write.
     const top = stored !== null && stored.expiresMs === null ? stored.revision.height : height;
     if (this.#before === null || this.#before.height > top) return top;
@@ -145,53 +174,4 @@ export class KeyHistory {
     const before = this.#before;
     return before === null || height < before.height || (height === before.height && (index ?? -1) < before.index);
   }
-}
-
-/**
- * Yields `count` proven blocks, from `top` down. A block without a certificate is proven by the block above it.
- * @param {Core} core
- * @param {bigint} top
- * @param {Uint8Array | null} topHash
- * @param {number} count
- * @param {AbortSignal} signal
- */
-async function* backwards(core, top, topHash, count, signal) {
-  /** @type {Promise<Block>[]} */
-  const asked = [];
-  let provenHash = async () => topHash ?? (await provenHeader(core, top, signal)).header.hash;
-  for (let next = 0; next < count || asked.length > 0;) {
-    for (; next < count && asked.length < callsAtOnce(core); next++) {
-      const reading = provenBlock(core, top - BigInt(next), provenHash, signal);
-      // Its error is thrown in its turn, unless the loop ends before.
-      reading.catch(() => {});
-      asked.push(reading);
-      provenHash = async () => (await reading).header.parent;
-    }
-    yield await asked.splice(0, 1)[0];
-  }
-}
-
-/**
- * @param {Core} core
- * @param {bigint} height
- * @param {() => Promise<Uint8Array>} provenHash
- * @param {AbortSignal} signal
- */
-function provenBlock(core, height, provenHash, signal) {
-  /** @param {import("../ledger/gateway.js").Gateway} gateway @param {AbortSignal} signal */
-  const ask = async (gateway, signal) => {
-    const answer = await gateway.call("GetBlock", { height }, signal);
-    const block = await core.judge(gateway, "GetBlock", answer, () =>
-      checkedBlock(core, gateway, answer, height, signal),
-    );
-    if (block.signers.length > 0) return block;
-    const hash = await provenHash();
-    await core.judge(gateway, "GetBlock", answer, () => checkHash(block, hash));
-    return block;
-  };
-  return core.within(
-    { signal, timeoutMs: DOWNLOAD_LIMIT_MS },
-    (signal) => core.firstValid(ask, signal),
-    core.timeoutMs,
-  );
 }

@@ -1,11 +1,11 @@
-// Lets all streams and lock waiters of a client follow the ledger once.
+// Lets all streams of blocks and lock waiters of a client follow the ledger once.
 //
 // A subscription keeps its latest blocks, and moves as fast as its fastest reader. For each block, a reader turns to
 // the foremost subscription that has it or gets it next, and opens one if there is none. So a reader that starts in the
 // past or falls behind reads for itself, and joins the others when it has caught up.
 
 import { Scope, abortable, onAbort } from "../wire/waiting.js";
-import { committedOperations, keyEffects } from "./effects.js";
+import { committedOperations, rowsOfBlock } from "./effects.js";
 import { Feeds } from "./feeds.js";
 
 /** @import { Block } from "../ledger/blocks.js" */
@@ -56,14 +56,21 @@ export async function* sharedBlocks(core, height, signal) {
 
 /** @param {Block} block */
 function decoded(block) {
-  let bytes = RECORD_BYTES;
-  const executed = block.transactions.map((one) => {
-    const committed = committedOperations(one);
-    bytes +=
-      RECORD_BYTES + one.transaction.payload.length + one.result.output.length + OPERATION_BYTES * committed.length;
-    return { txid: one.txid, committed, effects: keyEffects(committed) };
-  });
-  return { block, executed, bytes };
+  const operations = block.transactions.flatMap(committedOperations);
+  const sizes = block.transactions.map(
+    (one) => RECORD_BYTES + one.transaction.payload.length + one.result.output.length,
+  );
+  const bytes = sizes.reduce((sum, size) => sum + size, RECORD_BYTES + OPERATION_BYTES * operations.length);
+  /** @type {ReturnType<typeof rowsOfBlock> | undefined} */
+  let rows;
+  return {
+    block,
+    operations,
+    bytes,
+    get rows() {
+      return (rows ??= rowsOfBlock(block));
+    },
+  };
 }
 
 class Subscription {

@@ -44,6 +44,19 @@ export async function certifiedHeight({ trust }, gateway, signal) {
 }
 
 /**
+ * What the gateways of another ledger say, if the ledger was replaced; otherwise null. Another ledger can cause any
+ * error: it lacks the block, refuses the token, or has other signers.
+ * @param {Core} core @param {AbortSignal} signal
+ */
+export async function outvotingStrays(core, signal) {
+  const ask = (/** @type {AbortSignal} */ signal) =>
+    Promise.all(core.gateways.map((one) => certifiedHeight(core, one, signal).catch((failure) => failure)));
+  const answers = await core.within({ signal, timeoutMs: PATIENCE_MS }, ask);
+  const strays = answers.filter(isStray);
+  return isOutvoted(core, strays.length, answers.filter((one) => typeof one === "bigint").length) ? strays : null;
+}
+
+/**
  * The height after that of the newest block, where a stream begins unless the caller chooses.
  * @param {Core} core @param {AbortSignal} signal
  */
@@ -52,12 +65,8 @@ export async function nextHeight(core, signal) {
     return (await core.within({ signal }, (signal) => newestBlock(core, signal))).height + 1n;
   } catch (error) {
     if (!(error instanceof ClientError || isFailure(error))) throw error;
-    // Another ledger can cause any error: it refuses the token, or has other signers.
-    const ask = (/** @type {AbortSignal} */ signal) =>
-      Promise.all(core.gateways.map((one) => certifiedHeight(core, one, signal).catch((failure) => failure)));
-    const answers = await core.within({ signal, timeoutMs: PATIENCE_MS }, ask);
-    const strays = answers.filter(isStray);
-    if (!isOutvoted(core, strays.length, answers.filter((one) => typeof one === "bigint").length)) throw error;
+    const strays = await outvotingStrays(core, signal);
+    if (!strays) throw error;
     throw new ClientError(`the gateways serve another ledger: ${summary(strays)}`, { code: OTHER_LEDGER });
   }
 }

@@ -1,25 +1,43 @@
-// Streams of blocks and of changes, without gaps or repetitions, whatever the gateways do.
+// Streams of blocks, changes, entries and calls, without gaps or repetitions, whatever the gateways do.
 
-import { asBytes, asU64, equal } from "../format/bytes.js";
-import { Inbox } from "../wire/waiting.js";
-import { reports } from "./expiring.js";
-import { Follower, wholeBlock } from "./follower.js";
+import { InputError } from "../errors.js";
+import { asU64, equal, quoted } from "../format/bytes.js";
+import { EXPIRIES, WRITES, selectorOf, selects, userName } from "../format/changes.js";
+import { kvKey } from "../format/leaves.js";
 import { Loops } from "./loop.js";
 import { sharedBlocks } from "./shared.js";
+import { readRows } from "./signed-rows.js";
 import { nextHeight } from "./strays.js";
+import { watchedRows } from "./watching.js";
 
-/** @import { BytesLike } from "../format/bytes.js" */
+/** @import { ChangeRow, Selector } from "../format/changes.js" */
+/** @import { Block } from "../ledger/blocks.js" */
 /** @import { Core } from "../ledger/core.js" */
-/** @import { Change, Followed, FollowedBlock } from "./follower.js" */
-
-// How long a watch waits for the expiry times before it chooses its first block.
-const BEGIN_WAIT_MS = 300;
-
 /**
  * @typedef {object} StreamOptions
  * @property {AbortSignal} [signal] Ends the stream: its loop throws the signal's reason.
- * @property {bigint | number} [lookBack] How many earlier blocks the stream may read to find keys that will expire,
- *   however long that takes. By default it reads up to 1,024, for a few seconds, and only if it has to.
+ * @property {"current" | "agreed" | "proven"} [guarantee] By default, f + 1 members sign the changes. With `proven`,
+ *   they come from whole blocks, which one gateway proves. That works with an archive, and with nodes of release 0.4.
+ *   But it needs the right to read everything, and shows NO EXPIRIES, and no keys of contracts.
+ */
+/** @typedef {StreamOptions & { from?: bigint | number }} WatchOptions */
+/**
+ * A change of a key. If a transaction changes a key several times, only the last change counts.
+ * @typedef {object} Change
+ * @property {Uint8Array} key
+ * @property {Uint8Array | null} value Null if the key was deleted or has expired.
+ * @property {boolean} expired
+ * @property {bigint} height
+ * @property {bigint} timeMs
+ * @property {Uint8Array | null} txid The transaction that made the change; null for an expiry.
+ * @property {number | null} index The position of that transaction in its block.
+ */
+/**
+ * @typedef {{topic: Uint8Array, place: bigint, entry: Uint8Array, txid: Uint8Array}} AppendedEntry
+ * @typedef {AppendedEntry & {height: bigint, timeMs: bigint, index: number, sender: Uint8Array}} WatchedEntry
+ * @typedef {Block & {changes: Change[], appended: AppendedEntry[]}} FollowedBlock A proven block with its effects.
+ *   `changes` begins with the keys that expired since the previous block. `signers` is empty if the certificate of a
+ *   later block proves this one.
  */
 
 /**
@@ -29,10 +47,8 @@ const BEGIN_WAIT_MS = 300;
  */
 export class Stream {
   #core;
-  #prefix;
-  #start;
-  #follower;
-  #pick;
+  #next;
+  #read;
   #loops;
   /** @type {T[]} */
   #ready = [];
@@ -41,23 +57,14 @@ export class Stream {
 
   /**
    * @param {Core} core
-   * @param {Uint8Array} prefix
-   * @param {bigint | null} start
-   * @param {StreamOptions} options
-   * @param {(block: Followed) => T[]} pick
+   * @param {WatchOptions} options
+   * @param {(from: bigint, signal: AbortSignal) => AsyncIterable<{ items: T[], next: bigint }>} read
    */
-  constructor(core, prefix, start, { signal, lookBack }, pick) {
+  constructor(core, { from, signal }, read) {
     this.#core = core;
-    this.#prefix = prefix;
-    this.#start = start;
-    this.#pick = pick;
-    this.#follower = new Follower(core, prefix, lookBack === undefined ? null : asU64(lookBack, "lookBack"));
+    this.#next = from === undefined ? null : asU64(from, "from");
+    this.#read = read;
     this.#loops = new Loops(signal, core.closed);
-  }
-
-  /** Whether the stream may miss the expiry of a key that was set before its first block. Final once it has begun. */
-  get mayMissExpiries() {
-    return this.#follower.mayMissExpiries;
   }
 
   /**
@@ -74,26 +81,10 @@ export class Stream {
   async #begin() {
     const scope = this.#loops.scope();
     try {
-      const early = this.#start === null ? await this.#chooseStart(scope.signal) : [];
-      const start = this.#start || 1n;
-      await this.#follower.begin(start, early, scope.signal);
-      return start;
+      return (this.#next = (this.#next ?? (await nextHeight(this.#core, scope.signal))) || 1n);
     } finally {
       scope.end();
     }
-  }
-
-  /**
-   * Expiry times from before the first block are complete, and need no look back. So they are asked for first.
-   * @param {AbortSignal} signal
-   */
-  async #chooseStart(signal) {
-    const asking = reports(this.#core, this.#prefix, null, signal).catch(() => []);
-    const inbox = new Inbox();
-    void asking.then((found) => inbox.put(found));
-    await inbox.next(BEGIN_WAIT_MS, signal);
-    this.#start = await nextHeight(this.#core, signal);
-    return asking;
   }
 
   [Symbol.asyncIterator]() {
@@ -102,30 +93,79 @@ export class Stream {
 
   /** @param {AbortSignal} signal */
   async *#follow(signal) {
-    await this.begin();
-    for await (const block of this.#follower.blocks(signal)) yield this.#pick(block);
+    const first = await this.begin();
+    for await (const { items, next } of this.#read(this.#next ?? first, signal)) {
+      this.#next = next;
+      yield items;
+    }
   }
 }
 
-/**
- * @param {Core} core
- * @param {bigint | number} from
- * @param {StreamOptions} options
- * @returns {Stream<FollowedBlock>}
- */
-export function blocks(core, from, options) {
-  return new Stream(core, new Uint8Array(), asU64(from, "the first height"), options, (block) => [wholeBlock(block)]);
+/** @param {StreamOptions} options */
+function isProven({ guarantee = "current" }) {
+  if (["current", "agreed", "proven"].includes(guarantee)) return guarantee === "proven";
+  throw new InputError(`the guarantee must be "current" or "proven", not ${quoted(guarantee)}`);
 }
 
 /**
- * @param {Core} core
- * @param {BytesLike} prefix
- * @param {StreamOptions & {from?: bigint | number}} options
- * @returns {Stream<Change>}
+ * The items that `itemsOf` makes of each row of `selector`. Other watches get the same rows, so it must copy their bytes.
+ * @template T
+ * @param {Core} core @param {Selector} selector @param {WatchOptions} options @param {(row: ChangeRow) => T[]} itemsOf
  */
-export function watch(core, prefix, options) {
-  const start = options.from === undefined ? null : asU64(options.from, "from");
-  return new Stream(core, asBytes(prefix, "the prefix"), start, options, (block) => block.changes);
+export function watch(core, selector, options, itemsOf) {
+  const fromBlocks = isProven(options);
+  if (fromBlocks && selector.kinds & WRITES && userName(selector.key).app !== "kv") {
+    throw new InputError('blocks do not show the keys of a contract: leave out the guarantee "proven"');
+  }
+  return new Stream(core, options, async function* (from, signal) {
+    if (!fromBlocks) {
+      for await (const { rows, next } of watchedRows(core, selector, from, signal)) {
+        yield { items: rows.flatMap(itemsOf), next };
+      }
+    }
+    for await (const { block, rows } of sharedBlocks(core, from, signal)) {
+      yield { items: rows.filter((row) => selects(selector, row)).flatMap(itemsOf), next: block.header.height + 1n };
+    }
+  });
+}
+
+/** @param {ChangeRow} row @returns {Change[]} */
+export function changesOf(row) {
+  if (row.how !== "expire" && !("created" in row)) return [];
+  const [key, { height, timeMs }] = [userName(row.key).name.slice(), row];
+  if (row.how === "expire") return [{ key, value: null, expired: true, height, timeMs, txid: null, index: null }];
+  return [{ key, value: row.value?.slice() ?? null, expired: false, height, timeMs, txid: row.txid, index: row.index }];
+}
+
+/** @param {ChangeRow} row @returns {WatchedEntry[]} */
+export function entriesOf(row) {
+  if (row.how !== "append") return [];
+  const { key, place, value, txid, height, timeMs, index, sender } = row;
+  return [{ topic: userName(key).name.slice(), place, entry: value.slice(), txid, height, timeMs, index, sender }];
+}
+
+/**
+ * @param {Core} core @param {bigint | number} from @param {StreamOptions} options
+ * @returns {Stream<FollowedBlock>}
+ */
+export function blocks(core, from, options) {
+  const selectors = isProven(options) ? null : [{ ...selectorOf(kvKey(new Uint8Array()), false), kinds: EXPIRIES }];
+  return new Stream(core, { ...options, from: asU64(from, "the first height") }, async function* (first, signal) {
+    /** @type {import("./signed-rows.js").Read} */
+    let expiries = { rows: [], after: { next: first } };
+    for await (const { block, rows } of sharedBlocks(core, first, signal)) {
+      const { header, signers, transactions } = block;
+      core.observe(header);
+      while (selectors && expiries.after.next <= header.height) {
+        expiries = await readRows(core, selectors, expiries.after, true, signal);
+      }
+      const changes = [...expiries.rows.filter((row) => row.height === header.height), ...rows].flatMap(changesOf);
+      const appended = rows.flatMap(entriesOf).map(({ topic, place, entry, txid }) => ({ topic, place, entry, txid }));
+      // The program may reorder these lists without disturbing another stream.
+      const own = { signers: [...signers], transactions: transactions.map((one) => ({ ...one })) };
+      yield { items: [{ header, ...own, changes, appended }], next: header.height + 1n };
+    }
+  });
 }
 
 /**
@@ -134,10 +174,8 @@ export function watch(core, prefix, options) {
  * @param {() => void} listener
  */
 export async function onRelease(core, name, from, signal, listener) {
-  for await (const { block, executed } of sharedBlocks(core, from, signal)) {
-    const isReleased = executed.some(({ committed }) =>
-      committed.some(({ operation }) => operation.kind === "release" && equal(operation.name, name)),
-    );
+  for await (const { block, operations } of sharedBlocks(core, from, signal)) {
+    const isReleased = operations.some(({ operation }) => operation.kind === "release" && equal(operation.name, name));
     if (isReleased || block.transactions.some(({ transaction }) => transaction.app === "members")) listener();
   }
 }

@@ -1,14 +1,15 @@
 // Lists who appended to a topic, newest first.
 
-import { ClientError, ON_ITS_WAY, RemovedError } from "../errors.js";
+import { ClientError, ON_ITS_WAY, QuorateError, ReadDeniedError, RemovedError } from "../errors.js";
 import { asU64 } from "../format/bytes.js";
 import { decodeTopic, topicKey } from "../format/leaves.js";
 import { topicBytes } from "../format/operations.js";
 import { conclusion, saysRemoved } from "../ledger/failures.js";
 import { Appends } from "./appends.js";
-import { DOWNLOAD_LIMIT_MS, newestLeaf } from "./history.js";
+import { newestLeaf } from "./history.js";
 import { Loops } from "./loop.js";
 import { Pace } from "./pace.js";
+import { DOWNLOAD_LIMIT_MS, signedEntries } from "./past.js";
 import { agreedPredecessor } from "./predecessor.js";
 
 /** @import { BytesLike } from "../format/bytes.js" */
@@ -18,7 +19,7 @@ import { agreedPredecessor } from "./predecessor.js";
 const PAGE = 32n;
 
 /**
- * An entry of a topic, proven by a receipt or a block.
+ * An entry of a topic.
  * @typedef {object} PastEntry
  * @property {"append"} how
  * @property {bigint} place The index of the entry in its topic.
@@ -51,6 +52,8 @@ export class TopicHistory {
   #appends;
   #pace;
   #height = 0n;
+  /** This ends once the members have failed, since each failure takes time. */
+  #asksMembers = true;
   /** Whether a gateway says that the page begins with an entry from before a reopening. */
   #isInherited = false;
   /** @type {PastEntry[]} */
@@ -114,11 +117,50 @@ export class TopicHistory {
   }
 
   /**
-   * @param {bigint} from
-   * @param {number} count
-   * @param {AbortSignal} signal
+   * Receipts prove the entries if too few members can sign them.
+   * @param {bigint} from @param {number} count @param {AbortSignal} signal
    */
   async #read(from, count, signal) {
+    try {
+      if (this.#asksMembers) return await this.#signed(from, count, false, signal);
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+    }
+    this.#asksMembers = false;
+    return this.#proven(from, count, signal).catch((error) => {
+      if (!(error instanceof ReadDeniedError)) throw error;
+      this.#asksMembers = true;
+      return this.#signed(from, count, true, signal);
+    });
+  }
+
+  /** @param {bigint} from @param {number} count @param {boolean} retries @param {AbortSignal} signal */
+  async #signed(from, count, retries, signal) {
+    /** @type {PastEntry[]} */
+    const found = [];
+    this.#isInherited = false;
+    while (found.length < count) {
+      const span = {
+        topic: this.#topic,
+        from: from + BigInt(found.length),
+        end: from + BigInt(count),
+        height: this.#height,
+      };
+      const read = this.#core.within({ signal }, (signal) => signedEntries(this.#core, span, retries, signal));
+      const rows = await read.catch((cause) =>
+        Promise.reject(cause instanceof RemovedError ? partlyRemoved(cause) : cause),
+      );
+      this.#isInherited = rows[0].timeMs === 0n;
+      if (this.#isInherited) throw partlyRemoved(new RemovedError("the entry is from before a reopening"));
+      for (const { how, place, value, height, index, timeMs, sender, txid } of rows) {
+        found.push({ how, place, value, height, index, timeMs, sender, txid });
+      }
+    }
+    return found;
+  }
+
+  /** @param {bigint} from @param {number} count @param {AbortSignal} signal */
+  async #proven(from, count, signal) {
     const core = this.#core;
     let isLacking = false;
     this.#isInherited = false;
@@ -136,7 +178,7 @@ export class TopicHistory {
       throw conclusion(result.failures, core.gateways.length, core.faults);
     } catch (cause) {
       const isAwaited = cause instanceof ClientError && cause.code === ON_ITS_WAY;
-      throw isLacking && !isAwaited ? new PartlyRemovedError("a gateway lacks the entry", { cause }) : cause;
+      throw isLacking && !isAwaited ? partlyRemoved(cause) : cause;
     }
   }
 
@@ -161,3 +203,5 @@ export class TopicHistory {
 
 /** No gateway sends a page, and at least one says that it lacks the page's first entry. */
 class PartlyRemovedError extends ClientError {}
+
+const partlyRemoved = (/** @type {unknown} */ cause) => new PartlyRemovedError("a gateway lacks the entry", { cause });

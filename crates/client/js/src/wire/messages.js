@@ -40,7 +40,8 @@
  * @typedef {{ height: bigint, blockTimeMs: bigint, entries: KvEntry[], topics: TopicInfo[], topicEntries: TopicEntry[],
  *   session: Session | null, silentMs: bigint, askedMs: bigint, more: boolean | null, next: Uint8Array,
  *   }} ReadLocalResponse
- * @typedef {{ questions: Uint8Array[], atLeast: bigint, anchor: bigint | null, local: boolean, }} PagesRequest
+ * @typedef {{ questions: Uint8Array[], atLeast: bigint, anchor: bigint | null, local: boolean, waitMs: number,
+ *   forFile: boolean, }} PagesRequest
  * @typedef {{ height: bigint, blockTimeMs: bigint, headerHash: Uint8Array, epoch: bigint, pages: Page[],
  *   silentMs: bigint, }} Pages
  * @typedef {{ rows: Uint8Array, next: Uint8Array, votes: Vote[], }} Page

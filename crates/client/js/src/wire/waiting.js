@@ -121,6 +121,10 @@ export class Inbox {
   #items = [];
   #wake = () => {};
 
+  get isEmpty() {
+    return this.#items.length === 0;
+  }
+
   /** @param {T} item */
   put(item) {
     this.#items.push(item);

@@ -12,7 +12,8 @@ import { Turns } from "./waiting.js";
  * @property {number} [maxCalls] How many calls may be open at a time, to all gateways together. Others wait.
  * @property {number} [maxCallsEach] The same for one gateway. Below `maxCalls`, no gateway can hold up the others.
  * @property {number} [maxWaitMs] The longest time for which a call may ask a gateway to wait.
- * @property {boolean} [streams] With `false`, the client polls for blocks and holds no lasting stream.
+ * @property {boolean} [streams] With `false`, the client polls for blocks and holds no lasting stream. That is the
+ *   default if only one call may be open, since `blocks` asks for the expiries in a second one.
  */
 
 const CONTENT_TYPE = "application/grpc-web+proto";
@@ -26,7 +27,8 @@ const STATUS_FIELDS = ["grpc-status", "grpc-message", "grpc-status-details-bin"]
  */
 export function grpcWeb(options = {}) {
   checkOptions(options, ["headers", "maxCalls", "maxCallsEach", "maxWaitMs", "streams"], "grpcWeb");
-  const { headers = {}, maxCalls = Infinity, maxCallsEach = Infinity, maxWaitMs = Infinity, streams = true } = options;
+  const { headers = {}, maxCalls = Infinity, maxCallsEach = Infinity, maxWaitMs = Infinity } = options;
+  const { streams = Math.min(maxCalls, maxCallsEach) > 1 } = options;
   if (!(maxCalls >= 1 && maxWaitMs >= 0)) throw new InputError("maxCalls must be 1 or more, and maxWaitMs 0 or more");
   if (!(maxCallsEach >= 1)) throw new InputError("maxCallsEach must be 1 or more");
   const turns = new Turns(maxCalls);

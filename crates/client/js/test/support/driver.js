@@ -85,14 +85,16 @@ const calls = {
   history: (ledger, key, downTo) => listed(ledger.history(key, { downTo }), written),
   topic_history: (ledger, topic) => listed(ledger.topicHistory(topic), written),
   block: async (ledger, height) => both(await ledger.block(height), (one) => one.transactions.map((t) => `${t.txid}`)),
-  blocks: async (ledger, from, count) =>
-    each(await first(ledger.blocks(from), count), (one) => Number(one.header.height)),
+  blocks: async (ledger, from, count, guarantee) =>
+    each(await first(ledger.blocks(from, { guarantee: guarantee ?? undefined }), count), (one) =>
+      Number(one.header.height),
+    ),
   headers: async (ledger, from) => both(await ledger.headers({ from, limit: 1 })),
-  watch: async (ledger, prefix, from, count) =>
-    each(await first(ledger.watch(prefix, { from: from ?? undefined }), count), (one) => [
-      fromUtf8(one.key),
-      fromUtf8(one.value),
-    ]),
+  watch: async (ledger, prefix, from, count, guarantee) =>
+    each(
+      await first(ledger.watch(prefix, { from: from ?? undefined, guarantee: guarantee ?? undefined }), count),
+      (one) => [fromUtf8(one.key), fromUtf8(one.value)],
+    ),
   lease: async (ledger, name) => both(await ledger.lease(name)),
   topic: async (ledger, name) => both(await ledger.topic(name)),
   rights: async (ledger, key) =>
@@ -198,8 +200,8 @@ const calls = {
     });
     return { gist: { ...found, seen: change((await first(watch, 1))[0]) } };
   },
-  async next(ledger, prefix, from, lookBack) {
-    const begin = () => ledger.watch(prefix, { from, lookBack: lookBack ?? undefined })[Symbol.asyncIterator]();
+  async next(ledger, prefix, from) {
+    const begin = () => ledger.watch(prefix, { from })[Symbol.asyncIterator]();
     return { gist: change((await once(watches, ledger, begin).next()).value) };
   },
   async writes(ledger, keys) {
@@ -249,8 +251,10 @@ const calls = {
     await Promise.all(Array.from({ length: 64 }, work));
     return { gist };
   },
-  async watches(ledger, keys, from, file) {
-    const streams = keys.map((key) => ledger.watch(key, { from })[Symbol.asyncIterator]());
+  async watches(ledger, keys, from, file, guarantee) {
+    const streams = keys.map((key) =>
+      ledger.watch(key, { from, guarantee: guarantee ?? undefined })[Symbol.asyncIterator](),
+    );
     const round = () => Promise.all(streams.map(async (one) => fromUtf8((await one.next()).value.value)));
     await round();
     writeFileSync(file, "");

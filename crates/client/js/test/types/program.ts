@@ -61,6 +61,7 @@ export async function read(ledger: Ledger, signal: AbortSignal): Promise<Change[
     // @ts-expect-error An expiry has no transaction.
     change.txid.at(0);
   }
+  for await (const entry of ledger.watchTopic("topic", { guarantee: "proven" })) entry.place satisfies bigint;
   for await (const block of ledger.blocks(1n)) return block.changes;
   return [];
 }

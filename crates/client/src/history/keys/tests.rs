@@ -1,7 +1,8 @@
 use super::*;
+use crate::read::VerifiedBlock;
 use quorate_types::{
-    Digest, Epoch, Header, LedgerId, Number, Operation, OperationOutput, Operations, Seq, SessionId,
-    Signature, SignedTransaction, Transaction, TransactionResult,
+    Digest, Epoch, Header, LedgerId, Number, Operation, OperationOutput, Operations, PublicKey, Seq,
+    SessionId, Signature, SignedTransaction, Transaction, TransactionId, TransactionResult,
 };
 
 const KEY: &[u8] = b"price";
@@ -91,9 +92,20 @@ impl Ledger {
 
     /// The writes to `KEY` that a client finds in these blocks, newest first.
     fn found(&self) -> Vec<(WriteKind, u64, Option<u32>, u8)> {
-        let mut walk = Walk::default();
-        let writes = self.blocks.iter().rev().flat_map(|block| walk.writes(Steps::of(block, KEY)));
-        writes.map(|write| (write.kind, write.height, write.index, write.id.0[0])).collect()
+        self.walked().iter().map(|write| (write.kind, write.height, write.index, write.id.0[0])).collect()
+    }
+
+    fn walked(&self) -> Vec<PastWrite> {
+        let rows = self.blocks.iter().flat_map(|block| block.rows(&Selector::history(StateKey::Kv(KEY))));
+        let mut walk = Walk { rows: rows.collect(), lasts_until: Some(self.blocks.len() as u64) };
+        let steps = (0..walk.rows.len()).filter_map(|_| {
+            let times = (1..).zip(self.blocks.iter().map(|block| block.header.time));
+            let ends = |(expires, blocks): (_, std::ops::RangeInclusive<u64>)| {
+                times.clone().find(|(height, time)| blocks.contains(height) && *time >= expires)
+            };
+            walk.step(walk.open_lifetime().and_then(ends))
+        });
+        steps.collect()
     }
 }
 
@@ -122,9 +134,8 @@ fn only_a_transaction_that_finds_no_key_has_created_it() {
     ledger.block(10, vec![vec![put(), put()], vec![delete(), put()], vec![delete()]]);
     ledger.block(11, vec![vec![delete(), put(), expire(1)]]);
     ledger.block(12, vec![vec![put()], vec![put()]]);
-    let mut walk = Walk::default();
-    let writes = ledger.blocks.iter().rev().flat_map(|block| walk.writes(Steps::of(block, KEY)));
-    let created = writes.filter(|write| write.created).map(|write| place(&write));
+    let created =
+        ledger.walked().into_iter().filter(|write| write.created).map(|write| (write.height, write.index));
     assert_eq!(Vec::from_iter(created), [(3, Some(0)), (2, Some(0)), (1, Some(0))]);
 }
 

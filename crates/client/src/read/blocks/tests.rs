@@ -11,7 +11,6 @@ mod strays;
 
 use super::*;
 use crate::gateways::{Clock, Credentials, Gateway, Trust};
-use crate::read::expiries::Expiries;
 use crate::read::feed::Chain;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
@@ -239,34 +238,4 @@ fn transactions_of_other_applications_change_no_keys_and_topics() {
     assert_eq!((block.changes().len(), block.appended().len()), (1, 1));
     block.transactions[0].1.transaction.app = "own".to_owned();
     assert_eq!((block.changes().len(), block.appended().len()), (0, 0));
-}
-
-/// A key expires in the first block whose time is at or after the key's expiry time. Setting the
-/// key again before then cancels the expiry.
-#[test]
-fn a_key_that_expires_is_a_change() {
-    let trust = trust_root();
-    let expire = |key: &str, lasts_ms, existed| {
-        (Operation::Expire { key: key.into(), lasts_ms }, OperationOutput::Done { existed })
-    };
-    // Each row below is one block. A block's time, in milliseconds, equals its height.
-    let applied = vec![
-        vec![put("w/1", "up"), expire("w/1", 2, true), put("w/2", "up"), expire("w/2", 3, true)],
-        vec![put("w/2", "up"), expire("w/3", 1, false), put("other", "up"), expire("other", 1, true)],
-        vec![put("w/1", "again")],
-        vec![put("w/4", "up")],
-    ];
-    let mut watcher = watcher(trust.clone());
-    let (mut expiries, mut found) = (Expiries::new(b"w/".to_vec()), Vec::new());
-    for block in ledger(&trust, applied) {
-        watcher.take(block).unwrap();
-        let block = watcher.next().unwrap();
-        let changes = expiries.changes(&block).into_iter();
-        found.push(changes.map(|change| (change.key.clone(), change.is_expiry())).collect::<Vec<_>>());
-    }
-    let key = |text: &str, is_expiry| (text.as_bytes().to_vec(), is_expiry);
-    assert_eq!(found[0], [key("w/1", false), key("w/2", false)]);
-    assert_eq!(found[1], [key("w/2", false)]);
-    assert_eq!(found[2], [key("w/1", true), key("w/1", false)]);
-    assert_eq!(found[3], [key("w/4", false)]);
 }

@@ -4,6 +4,7 @@ use quorate_api::v1::read_list_request::List;
 use quorate_api::v1::read_local_request::{KvKeys, KvList, KvScan, Query, TopicList, TopicPage, TopicRead};
 use quorate_api::{Cause, Reason, v1};
 use quorate_ledger::State;
+use quorate_proof::changes::Selector;
 use quorate_types::roles::{KeyRange, Rights};
 use quorate_types::state::{KV_ENTRY, KV_LEASE, KV_TOPIC, split_namespace};
 use quorate_types::{PublicKey, StateKey, governance, operation};
@@ -32,6 +33,18 @@ impl Need {
 
     pub(crate) fn prefix(prefix: StateKey<'_>) -> Self {
         Self::Prefix(prefix.to_bytes())
+    }
+
+    pub(crate) fn of(key: Vec<u8>, is_exact: bool) -> Self {
+        if is_exact { Self::Key(key) } else { Self::Prefix(key) }
+    }
+
+    /// A call shows any of a contract's data, and a failed one what its sender had no right to store.
+    pub(crate) fn of_selector(Selector { kinds, is_exact, key }: &Selector) -> Self {
+        match kinds {
+            Selector::FAILED_CALLS.. => Self::Everything,
+            _ => Self::of(key.clone(), *is_exact && kinds & Selector::CALLS == 0),
+        }
     }
 
     pub(crate) fn of_query(query: &Query) -> Option<Self> {

@@ -8,7 +8,6 @@ mod changes;
 mod contracts;
 mod description;
 mod escaped;
-pub(crate) mod expiry_tables;
 mod freshness;
 mod input;
 mod leases;

@@ -113,25 +113,33 @@ pub(crate) struct Read {
     absent: Lacks,
     /// How many peers must sign.
     needed: usize,
+    /// Whether the read holds a state. One of changes needs none.
+    holds: bool,
     /// Whether a later read will go on in this state.
     pub(crate) goes_on: bool,
 }
 
 impl Read {
-    /// Begins a read that no peer takes part in. Without an `anchor`, it uses the newest state.
-    pub(crate) fn local(shared: &Arc<Shared>, anchor: Option<Seq>) -> Self {
-        let (replies, kept) = (Replies::new(shared.clone()), &shared.pages.kept);
-        let holder = (shared.me, replies.id);
-        let anchor = anchor.unwrap_or_else(|| kept.hold(&shared.state, holder, None));
-        kept.hold(&shared.state, holder, Some(anchor));
-        Self { replies, anchor, peers: Vec::new(), absent: Lacks::new(), needed: 0, goes_on: false }
+    /// Begins a read that needs no state, and that no peer takes part in.
+    pub(crate) fn stateless(shared: &Arc<Shared>, anchor: Seq) -> Self {
+        let (replies, peers, absent) = (Replies::new(shared.clone()), Vec::new(), Lacks::new());
+        Self { replies, anchor, peers, absent, needed: 0, holds: false, goes_on: false }
     }
 
-    /// Begins a read that f + 1 members will sign. Without an `anchor`, it uses a state that is at least as new as
-    /// this node's present one.
-    pub(crate) async fn agreed(shared: &Arc<Shared>, anchor: Option<Seq>) -> Result<Self, Lacks> {
-        let (mut read, members) = (Self::local(shared, anchor), shared.trust.members());
-        read.needed = members.quorums().weak() - usize::from(members.counts(shared.me));
+    /// Begins a read that no peer takes part in. Without an `anchor`, it uses the newest state.
+    pub(crate) fn local(shared: &Arc<Shared>, anchor: Option<Seq>) -> Self {
+        let (mut read, kept) = (Self::stateless(shared, Seq::ZERO), &shared.pages.kept);
+        let holder = (shared.me, read.replies.id);
+        (read.anchor, read.holds) = (anchor.unwrap_or_else(|| kept.hold(&shared.state, holder, None)), true);
+        kept.hold(&shared.state, holder, Some(read.anchor));
+        read
+    }
+
+    /// Lets this many members sign the read. Unless its anchor `is_fixed`, that may move to a later block.
+    pub(crate) async fn signed_by(self, signers: usize, is_fixed: bool) -> Result<Self, Lacks> {
+        let (shared, mut read) = (self.replies.shared.clone(), self);
+        let members = shared.trust.members();
+        read.needed = signers - usize::from(members.counts(shared.me));
         if read.needed == 0 {
             return Ok(read);
         }
@@ -146,7 +154,7 @@ impl Read {
         if read.peers.len() < read.needed {
             return Err(std::mem::take(&mut read.absent));
         }
-        let ready = if anchor.is_none() { read.find_anchor().await? } else { BTreeSet::new() };
+        let ready = if is_fixed { BTreeSet::new() } else { read.find_anchor().await? };
         read.peers.sort_by_key(|peer| (!ready.contains(peer), took[peer]));
         read.tell(&Request::Hold(read.anchor));
         Ok(read)
@@ -193,7 +201,10 @@ impl Read {
 
     fn tell(&self, request: &Request) {
         let frame = Frame::Request(self.replies.id, request.clone());
-        self.peers.iter().for_each(|peer| self.replies.shared.pages.send(*peer, &frame));
+        self.peers
+            .iter()
+            .filter(|_| self.holds)
+            .for_each(|peer| self.replies.shared.pages.send(*peer, &frame));
     }
 
     /// Prepares the collection of signatures for the answer to the encoded `question`.
@@ -261,7 +272,7 @@ impl Ballot {
         self.replies.ask(peer, Request::Sign { anchor, time, question });
     }
 
-    /// Waits for f + 1 signatures, and replaces peers that are slow or wrong. This node verifies each signature, or
+    /// Waits for enough signatures, and replaces peers that are slow or wrong. This node verifies each signature, or
     /// the client would blame it for a peer's lie.
     pub(crate) async fn votes(mut self) -> Result<Vec<(ReplicaId, Signature)>, Lacks> {
         let (shared, deadline) = (self.replies.shared.clone(), Instant::now() + PATIENCE);
@@ -279,7 +290,7 @@ impl Ballot {
             let since = self.asked.remove(&peer).unwrap_or(at);
             let lack = match reply {
                 Reply::Signed(signature)
-                    if Page::is_vote(&shared.trust, &self.signed_bytes, (peer, signature)) =>
+                    if Page::is_vote(shared.trust.members(), &self.signed_bytes, (peer, signature)) =>
                 {
                     peers.record(peer, at - since);
                     self.votes.push((peer, signature));

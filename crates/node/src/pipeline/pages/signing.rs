@@ -3,8 +3,8 @@
 //! A peer needs no client's token: a signature tells a member nothing that it could not read itself. What a faulty
 //! member can demand is limited to one thread, and to a queue of its own.
 
+use super::Answer;
 use super::wire::{Frame, Reply, Request};
-use super::{Answer, anchor_of};
 use crate::pipeline::channel::lock;
 use crate::pipeline::shared::Shared;
 use quorate_crypto::Signer;
@@ -105,9 +105,13 @@ fn sign(shared: &Shared, answer: &Answer, (anchor, time): (Seq, LedgerTime), enc
     if matches!(question, Question::Call(_)) && !is_timely(time, shared.clock.now_ms(), skew_ms) {
         return Reply::BadTime;
     }
-    let Some(state) = shared.pages.kept.get(&shared.state, anchor) else { return Reply::Gone };
-    let Some(page) = answer(&state, &question, time) else { return Reply::Unable };
-    Reply::Signed(shared.transport.sign(&page.signed_bytes(&shared.trust, &anchor_of(&state), encoded)))
+    match answer(anchor, &question, time) {
+        Ok((anchor, page)) => {
+            Reply::Signed(shared.transport.sign(&page.signed_bytes(&shared.trust, &anchor, encoded)))
+        }
+        Err(status) if status.code() == tonic::Code::NotFound => Reply::Gone,
+        Err(_) => Reply::Unable,
+    }
 }
 
 /// The gateway sets the time of a call, and must not choose the answer by it.

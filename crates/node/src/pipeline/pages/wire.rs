@@ -31,7 +31,7 @@ pub(super) enum Reply {
     /// The height of the first kept state.
     Holding(Seq),
     Signed(Signature),
-    /// The peer has passed the anchor, and does not keep its state.
+    /// The peer does not keep the state, the blocks or the journal that the answer needs.
     Gone,
     /// The peer has not reached the anchor, has too much to do, or cannot read its state.
     Unable,

@@ -92,6 +92,7 @@ impl Replica {
     ) -> Result<(OpenedLedger<SimulatedDisk>, Option<Repair>), RecoveryError> {
         let ledger = genesis_ledger_id(&self.genesis);
         let mut source = LedgerSource {
+            journal: None,
             program: &applications().into(),
             genesis: &self.genesis,
             ledger,

@@ -109,8 +109,9 @@ impl Replica {
         let place = (genesis_ledger_id(&genesis), 1 << 20);
         let (mut blocks, _) = open_blocks(|| Ok(disk.clone()), place, &store, (records, Seq::ZERO)).unwrap();
         let local = crate::recovery::local_checkpoint_in(records);
-        let machine =
-            replay((&applications().into(), &genesis), &mut blocks, &store, (local, None)).unwrap().machine;
+        let machine = replay((&applications().into(), &genesis), &mut blocks, &store, (local, None), None)
+            .unwrap()
+            .machine;
         Self { disk, blocks, store, machine, state_disk, states: Vec::new() }
     }
 

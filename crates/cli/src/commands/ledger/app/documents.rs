@@ -1,5 +1,6 @@
 //! The JSON of `quorate app`.
 
+use crate::commands::ledger::kv::Changed;
 use crate::pages::{Source, Tail};
 use crate::schema::{Document, ListDocument, Time, Unproven};
 use quorate_api::json::Bytes;
@@ -29,6 +30,8 @@ pub(super) struct Got {
 }
 
 pub(super) const APP_GET: Document<Got> = Document::new("app.get");
+
+pub(super) const APP_WATCH: Document<Changed> = Document::new("app.watch");
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct KeysHead {

@@ -1,26 +1,28 @@
 //! Calls and queries a contract, and watches its calls.
 
 use super::documents::{Answer, CONTRACT_CALL, CONTRACT_QUERY, CONTRACT_WATCH, Source, WatchedCall};
+use crate::commands::ledger::receipt::save;
 use crate::commands::ledger::tx::dry;
 use crate::context::Context;
 use crate::escape::{for_terminal, shown};
 use crate::failure::{Failure, Result};
 use crate::governance::contracts::{check_name, existing, missing};
+use crate::key_names::KeyNames;
 use crate::outcome::{Committed, Write, line, settled, with_progress, with_sender};
 use crate::pages::{Consistency, note_agreed};
 use crate::schema::{ALL_UNPROVEN, Hash, Written};
 use crate::values;
-use crate::watch::{Event, Watch, blocks};
+use crate::watch::{Event, Feed, Place, Source as WatchSource, Watch};
 use clap::Args;
 use quorate_api::json::{Bytes, revision};
-use quorate_client::{ClientError, Outcome, QueryAnswer, Reason, VerifiedBlock};
+use quorate_client::{BlockRows, Call, ClientError, Outcome, QueryAnswer, Reason, Selector};
 use quorate_types::contracts::{self, BUSY_OUTPUT, DEAF_OUTPUT, MISSING_OUTPUT, PAUSED_OUTPUT, RULES};
 use quorate_types::roles::NO_CALL_OUTPUT;
-use quorate_types::{FailReason, TransactionResult, rules, text_file};
+use quorate_types::{FailReason, rules, text_file};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 #[derive(Clone, Debug, Args)]
@@ -98,12 +100,24 @@ pub(super) async fn call(context: &Context, request: Request, dry_run: bool, wri
     Ok(())
 }
 
-pub(super) async fn query(context: &Context, request: Request, consistency: &Consistency) -> Result {
+pub(super) async fn query(
+    context: &Context,
+    request: Request,
+    consistency: &Consistency,
+    receipt: Option<&Path>,
+) -> Result {
+    consistency.allows(receipt)?;
     let (name, payload) = (&request.name, request.payload()?);
     let client = context.client(None).await?;
     let (contract, is_local) = (client.contract(name), consistency.is_local());
-    let answer =
-        if is_local { contract.query_local(0, payload).await } else { contract.query(payload).await };
+    let answer = match receipt {
+        Some(path) => match contract.query_for_file(payload).await {
+            Ok((answer, statement)) => Ok(save(&statement, path).map(|()| answer)?),
+            Err(error) => Err(error),
+        },
+        None if is_local => contract.query_local(0, payload).await,
+        None => contract.query(payload).await,
+    };
     let QueryAnswer { endpoint, height, failure, output, fuel, .. } =
         answer.map_err(|error| match error {
             ClientError::NotFound(_) => missing(name),
@@ -193,46 +207,54 @@ fn named_in(output: &[u8]) -> Option<(&str, &[u8])> {
         .then_some((name, text.as_bytes()))
 }
 
-pub(super) async fn watch(context: &Context, name: &str, with_failed: bool, watch: &Watch) -> Result {
+pub(super) async fn watch(
+    context: &Context,
+    name: &str,
+    with_failed: bool,
+    (watch, source): (&Watch, &WatchSource),
+) -> Result {
     let client = context.client(None).await?;
     let module = client.access().module(&existing(client.access(), name).await?.module).await?;
     if module.is_ok_and(|wasm| quorate_sandbox::check(&wasm).is_ok_and(|module| module.takes_messages())) {
-        context.output.note(format!("{name} also takes messages from other contracts, which no block shows"));
+        context.output.note(format!("{name} also takes messages from other contracts; to see what they write: quorate app watch --app {name}"));
     }
-    let calls = |block: &VerifiedBlock| {
-        let own = (0..).zip(&block.transactions).filter(|(_, (_, signed, _))| signed.transaction.app == name);
-        Vec::from_iter(own.filter_map(|(index, (.., result))| match result {
-            TransactionResult::Committed { output } => Some((index, "committed", output.clone())),
-            TransactionResult::Failed { output, .. } if with_failed => {
-                Some((index, "failed", output.clone()))
-            }
-            _ => None,
-        }))
-    };
     let subject = format!("contract watch {name}{}", if with_failed { " --failed" } else { "" });
-    blocks(
-        context,
-        &client,
-        (watch, subject),
-        calls,
-        |block, (index, outcome, output): (u32, _, _), place, names| {
-            let ((id, signed, _), height) = (&block.transactions[index as usize], block.header.height.get());
-            let (sender, payload) = (&signed.transaction.sender, &signed.transaction.payload);
+    let mut feed = Feed::open(context, &client, watch, subject).await?;
+    let (mut calls, mut names) =
+        (source.open(&client, Selector::calls(name, with_failed), &feed), KeyNames::default());
+    loop {
+        let BlockRows { height, rows, .. } = feed.wait(async || calls.next().await).await?;
+        let found = Vec::from_iter(rows.into_iter().filter_map(Call::of));
+        if context.output.shows_names() {
+            names.add(&client, found.iter().map(|call| call.sender)).await;
+        }
+        let event = |(number, Call { index, id, sender, payload, failure, output, .. })| {
+            let outcome = if failure.is_some() { "failed" } else { "committed" };
             let document = CONTRACT_WATCH.of(&WatchedCall {
                 txid: Hash::of(id),
                 height,
                 index,
                 outcome,
-                payload: Bytes::of(payload),
+                payload: Bytes::of(&payload),
                 output: Bytes::of(&output),
-                sender: names.sender(sender),
+                sender: names.sender(&sender),
             });
-            let by = names.end_of_line(context.output, Some(sender));
-            let revision = revision(height, index);
-            let line = Some(format!("{revision}\t{outcome}\t{}\t{}{by}", shown(payload), shown(&output)));
-            let (key, value) = (name.into(), payload.clone());
-            Event { place, document, line, kind: outcome, key, value, revision: Some(revision), index: None }
-        },
-    )
-    .await
+            let (by, revision) = (names.end_of_line(context.output, Some(&sender)), revision(height, index));
+            let line = Some(format!("{revision}\t{outcome}\t{}\t{}{by}", shown(&payload), shown(&output)));
+            let (place, key) = (Place::Number(number), name.into());
+            Event {
+                place,
+                document,
+                line,
+                kind: outcome,
+                key,
+                value: payload,
+                revision: Some(revision),
+                index: None,
+            }
+        };
+        if !feed.deliver(height, (0..).zip(found).map(event).collect()).await? {
+            return Ok(());
+        }
+    }
 }

@@ -41,7 +41,7 @@ pub(super) struct Got {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct Proof {
-    /// One of: receipt, state.
+    /// One of: receipt, state, statement.
     pub(super) kind: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -66,7 +66,7 @@ pub(super) struct ListedKey {
 pub(super) const KV_LIST: ListDocument<Source, ListedKey, Tail> = ListDocument::new("kv.list", "entries");
 
 #[derive(Serialize, ToSchema)]
-pub(super) struct Changed {
+pub(crate) struct Changed {
     /// One of: put, delete, expire, unopened.
     pub(super) event: &'static str,
     pub(super) key: Bytes,
@@ -77,10 +77,6 @@ pub(super) struct Changed {
     pub(super) height: u64,
     #[schema(required)]
     pub(super) txid: Option<Hash>,
-    /// The block from which the watch reports every expiry.
-    #[schema(required)]
-    pub(super) expiries_complete_from: Option<u64>,
-    pub(super) may_miss_expiries: bool,
     #[serde(flatten)]
     pub(super) sender: Option<Sender>,
     #[serde(flatten)]

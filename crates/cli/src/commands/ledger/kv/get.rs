@@ -3,12 +3,13 @@
 use super::documents::{Got, KV_GET, Proof};
 use super::prefix::of_other_keys;
 use crate::checks::has_keys;
-use crate::commands::ledger::receipt::write_proof;
+use crate::commands::ledger::receipt::{PastValue, write_proof};
 use crate::commands::ledger::sealing::{Item, Open, Opening, does_not_open};
 use crate::context::Context;
 use crate::escape::{quoted, shell_word};
 use crate::failure::{Failure, Result};
 use crate::key_names::KeyNames;
+use crate::moment;
 use crate::options::{KeyUse, duration};
 use crate::outcome::{Write, write_with};
 use crate::output::time;
@@ -18,7 +19,8 @@ use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::{Name, Written, is_sealed};
 use quorate_client::v1::read_local_request::Query;
 use quorate_client::{
-    Client, ClientError, ErrorCode, Freshness, Guarantee, Operation, OperationOutput, Operations, ProvenRead,
+    Client, ClientError, ErrorCode, Freshness, Guarantee, Moment, Operation, OperationOutput, Operations,
+    ProvenRead,
 };
 use quorate_system::wall_ms;
 use quorate_types::StateKey;
@@ -53,6 +55,11 @@ pub(crate) struct Get {
     /// Minimum block height of the state
     #[arg(long, value_name = "HEIGHT", default_value_t = 0)]
     at_least: u64,
+    /// Read the key as it was after a past block or time: 812, 2027-01-15, friday, '2h ago'
+    ///
+    /// Members sign the answer. A day means its end. Days and times are in UTC, unless they have an offset.
+    #[arg(long, value_name = "BLOCK|TIME", value_parser = moment::parse, conflicts_with_all = ["consistency", "max_age", "at_least"])]
+    at: Option<Moment>,
     #[command(flatten)]
     write: Write,
     #[command(flatten)]
@@ -78,7 +85,7 @@ impl Get {
 }
 
 pub(super) async fn run(context: &Context, asked: &Get) -> Result {
-    let Get { name, consistency, max_age, at_least, write: how, open } = asked;
+    let Get { name, consistency, max_age, at_least, write: how, open, .. } = asked;
     let (name, consistency) = (name.as_bytes(), consistency.as_deref());
     if consistency == Some("local") && (max_age.is_some() || *at_least > 0 || how.receipt.is_some()) {
         return Err(Failure::new(ErrorCode::Usage)
@@ -104,6 +111,9 @@ async fn read(context: &Context, client: &Client, asked: &Get) -> Result<Found> 
     let Get { max_age, at_least, write: how, .. } = asked;
     let (name, consistency) = (asked.name.as_bytes(), asked.consistency.as_deref());
     let keys = [StateKey::Kv(name)];
+    if let Some(at) = asked.at {
+        return past(name, PastValue::read(context, client, (keys[0], at), how.receipt.as_deref()).await?);
+    }
     if *at_least > 0 && consistency != Some("proven") {
         // Once a quorum has signed that block, no current or ordered read can precede it.
         client.read_proven(&keys, Freshness { height: *at_least, max_age: None }).await?;
@@ -127,6 +137,19 @@ async fn read(context: &Context, client: &Client, asked: &Get) -> Result<Found> 
         note_state(context, &read);
     }
     proven(client, how, name, &read)
+}
+
+fn past(name: &[u8], mut past: PastValue) -> Result<Found> {
+    let Some(row) = past.stated.rows.pop() else {
+        return Err(absent(name, past.why_absent()).what(format!("the key {} was not set", quoted(name))));
+    };
+    let (height, index) = row.height.zip(row.index).unwrap_or_default();
+    Ok(Found {
+        stored: StoredValue { value: row.value.unwrap_or_default(), height, index, expires: None },
+        consistency: "agreed",
+        proof: Some(Proof { kind: "statement", txid: None, signers: past.signers }),
+        block: (past.stated.height, past.stated.time.0),
+    })
 }
 
 /// An idle ledger removes an expired key only at its next tick, so this waits for that block. This machine's clock

@@ -1,5 +1,6 @@
 //! The JSON of `receipt verify` and `receipt show`, for each kind of proof.
 
+use super::statement::StatedDocument;
 use crate::commands::ledger::tx::Contents;
 use crate::governance::Rights;
 use crate::schema::{ALL_UNPROVEN, Document, Hash, LeaseDocument, Sender, Time, Written};
@@ -247,3 +248,23 @@ pub(super) struct Disclosed {
 }
 
 pub(super) const DISCLOSURE_VERIFY: Document<Disclosed> = Document::new("disclosure.verify");
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct StatementVerified {
+    #[serde(flatten)]
+    pub(super) stated: StatedDocument,
+    #[serde(flatten)]
+    pub(super) valid: Valid,
+}
+
+pub(super) const STATEMENT_VERIFY: Document<StatementVerified> = Document::new("statement.verify");
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct StatementShown {
+    #[serde(flatten)]
+    pub(super) stated: StatedDocument,
+    #[serde(flatten)]
+    pub(super) unverified: Unverified,
+}
+
+pub(super) const STATEMENT_SHOW: Document<StatementShown> = Document::new("statement.show");

@@ -1,11 +1,11 @@
 //! `quorate sql query`: brings the copy up to date, and prints its answer.
 
 use super::failures::{Silences, Stop, despite_silence, failure};
-use super::moment;
 use super::start::{Source, Start};
 use super::{Db, parsed};
 use crate::context::Context;
 use crate::failure::{Failure, Result};
+use crate::moment;
 use crate::output::time;
 use crate::pages::Listing;
 use crate::progress::Steps;
@@ -13,6 +13,7 @@ use crate::runtime;
 use crate::schema::{ListDocument, Time};
 use clap::Args;
 use quorate_api::json::Bytes;
+use quorate_client::Moment;
 use quorate_sql::{At, Cell, Error, Head, LedgerCopy, Location, Page, Question};
 use quorate_types::{ErrorCode, LedgerId, Seq};
 use serde::Serialize;
@@ -41,7 +42,7 @@ pub(crate) struct Query {
     /// A day means its end, and a weekday the last one before today. Days and times are in UTC, unless they have an offset, as in
     /// 2027-01-15T18:00+01:00.
     #[arg(long, value_name = "BLOCK|TIME", value_parser = moment::parse)]
-    at: Option<At>,
+    at: Option<Moment>,
     /// Ask the copy as it is, without any gateway
     #[arg(long)]
     offline: bool,
@@ -90,7 +91,10 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
     };
     let question = Question {
         sql: &sql,
-        at: asked.at,
+        at: asked.at.map(|moment| match moment {
+            Moment::Block(height) => At::Block(quorate_types::Seq::new(height)),
+            Moment::Time(time) => At::Time(time),
+        }),
         is_current: !asked.offline,
         from_checkpoint: asked.from_checkpoint,
     };
@@ -101,7 +105,7 @@ pub(super) fn run(context: &Context, asked: &Query) -> Result {
             if asked.offline {
                 output.note(format!("the copy ends at block {}, of {}", head.height, time(head.time.0)));
             }
-            if let Some(At::Time(at)) = asked.at {
+            if let Some(Moment::Time(at)) = asked.at {
                 output.note(format!("state shows {}, after block {shown}", time(at.0)));
             }
             let head = Answered {

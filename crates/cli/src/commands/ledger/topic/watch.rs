@@ -9,16 +9,16 @@ use crate::failure::Result;
 use crate::key_names::KeyNames;
 use crate::output::Output;
 use crate::schema::Hash;
-use crate::watch::{Event, Feed, Place, Watch, senders};
+use crate::watch::{Event, Feed, Place, Source, Watch};
 use quorate_api::json::{Bytes, revision};
 use quorate_client::sealed::Name;
-use quorate_client::{Appended, VerifiedBlock};
+use quorate_client::{BlockRows, By, Event as Did, Selector, StateKey};
 
 /// With `raw`, prints only the entries.
 pub(super) async fn follow(
     context: &Context,
     topic: &[u8],
-    watch: &Watch,
+    (watch, source): (&Watch, &Source),
     open: &WatchOpen,
     raw: bool,
 ) -> Result {
@@ -27,23 +27,19 @@ pub(super) async fn follow(
     has_keys(&client).await?;
     let mut checks = Checks::new(context, &client, open, raw)?;
     let mut feed = Feed::open(context, &client, watch, format!("topic watch {}", shell_word(topic))).await?;
-    let mut blocks = client.blocks(feed.height());
+    let mut entries = source.open(&client, Selector::key(StateKey::Topic(topic)), &feed);
     let (mut names, name) = (KeyNames::default(), Name::topic(topic));
     loop {
-        let block = feed.wait(async || blocks.next().await).await?;
-        let (height, mut found) = (block.header.height.get(), Vec::new());
-        for entry in block.appended().into_iter().filter(|entry| entry.topic == topic) {
-            let made_by = block.transactions.iter().find(|(id, ..)| *id == entry.id);
-            let sender = made_by.map(|(_, signed, _)| signed.transaction.sender);
-            let item = checks.item(&mut feed, (&name, &entry.entry[..]), (height, sender)).await?;
-            found.push((entry, item));
-        }
-        if !found.is_empty() && context.output.shows_names() {
-            names.add(&client, senders(&block)).await;
+        let BlockRows { height, rows, .. } = feed.wait(async || entries.next().await).await?;
+        if context.output.shows_names() {
+            names.add(&client, rows.iter().filter_map(|row| Some(row.by?.sender))).await;
         }
         let mut events = Vec::new();
-        for (number, (entry, item)) in (0..).zip(found) {
-            let mut event = event(context.output, (&block, Place::Number(number)), (entry, &item), &names);
+        for (number, row) in (0..).zip(rows) {
+            let (Some(by), Did::Appended { index, entry }) = (row.by, row.event) else { continue };
+            let item = checks.item(&mut feed, (&name, &entry), (height, Some(by.sender))).await?;
+            let mut event =
+                event(context.output, (height, by, Place::Number(number)), (topic, index, &item), &names);
             event.line.take_if(|_| raw);
             events.push(event);
         }
@@ -55,30 +51,28 @@ pub(super) async fn follow(
 
 fn event(
     output: Output,
-    (block, place): (&VerifiedBlock, Place),
-    (entry, item): (Appended, &Item),
+    (height, by, place): (u64, By, Place),
+    (topic, index, item): (&[u8], u64, &Item),
     names: &KeyNames,
 ) -> Event {
-    let made_by = (0..).zip(&block.transactions).find(|(_, (id, ..))| *id == entry.id);
-    let sender = made_by.map(|(_, (_, signed, _))| signed.transaction.sender);
     let document = TOPIC_WATCH.of(&WatchedEntry {
-        topic: Bytes::of(&entry.topic),
-        index: entry.place,
+        topic: Bytes::of(topic),
+        index,
         entry: item.content(),
-        txid: Hash::of(entry.id),
-        height: block.header.height.get(),
+        txid: Hash::of(by.id),
+        height,
         sealing: item.sealing(),
-        sender: sender.map(|sender| names.sender(&sender)),
+        sender: Some(names.sender(&by.sender)),
     });
-    let by = item.end_of_line(names) + &names.end_of_line(output, sender.as_ref());
+    let author = item.end_of_line(names) + &names.end_of_line(output, Some(&by.sender));
     Event {
         place,
         document,
-        line: Some(format!("{}\t{}{by}", entry.place, shown(item.bytes()))),
+        line: Some(format!("{index}\t{}{author}", shown(item.bytes()))),
         kind: item.event("append"),
-        key: entry.topic,
+        key: topic.to_vec(),
         value: item.bytes().to_vec(),
-        revision: made_by.map(|(index, _)| revision(block.header.height.get(), index)),
-        index: Some(entry.place),
+        revision: Some(revision(height, by.index)),
+        index: Some(index),
     }
 }

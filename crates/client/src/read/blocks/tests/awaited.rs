@@ -4,7 +4,7 @@ use super::gaps::respond_with;
 use super::links::{ends, framed};
 use super::*;
 use crate::read::authors::Authors;
-use crate::read::{Changes, Followers, read_block};
+use crate::read::read_block;
 use crate::{Client, Session};
 use axum::body::Bytes;
 use prost::Message;
@@ -116,13 +116,4 @@ async fn reads_wait_until_the_block_has_come() {
         }
         ends(read_block(&client(&trust, mocks, Duration::MAX).await.pool, 1)).await.unwrap();
     }
-}
-
-/// The watch needs the time of the block before its first one, or it could miss an expiry.
-#[tokio::test]
-async fn a_watch_does_not_begin_without_an_earlier_block_that_is_on_its_way() {
-    let client = client(&trust_root(), &[FOR_EVER, Pruned], PATIENCE).await;
-    let error =
-        Changes::new(Followers::new(client.pool.clone()), Vec::new(), 3).expiry_gap().await.unwrap_err();
-    assert!(error.is_on_its_way(), "{error}");
 }

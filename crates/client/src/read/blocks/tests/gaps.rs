@@ -3,7 +3,7 @@
 
 use super::links::{framed, list, one_key};
 use super::*;
-use crate::read::{Changes, ExpiryGap, Followers, read_block};
+use crate::read::read_block;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::response::Response;
@@ -21,8 +21,6 @@ struct Mock {
     blocks: Arc<Vec<v1::Block>>,
     /// How many of the first blocks it has pruned.
     pruned: u64,
-    /// Its list of expiring keys, and its value for `may_lack`. `None` if it refuses that list.
-    expiring: Option<(Vec<v1::KvEntry>, bool)>,
 }
 
 /// What a node answers that has the blocks from `first_kept` on.
@@ -39,25 +37,19 @@ impl Mock {
     }
 
     fn answer(&self, method: &str, request: Bytes) -> Result<Vec<Vec<u8>>, Status> {
-        match (method, &self.expiring) {
+        match method {
             _ if self.is_down => Err(Status::unavailable("down")),
             _ if self.is_outdated => Err(Status::unimplemented("")),
-            ("Subscribe", _) => {
+            "Subscribe" => {
                 let from = v1::SubscribeRequest::decode(request).unwrap().from_height;
                 Ok(self.blocks_from(from, Code::OutOfRange)?.collect())
             }
-            ("GetBlock", _) => {
+            "GetBlock" => {
                 let height = v1::GetBlockRequest::decode(request).unwrap().height;
                 let block = self.blocks_from(height, Code::NotFound)?.next();
                 Ok(vec![block.ok_or_else(|| Status::not_found("this node has no such block"))?])
             }
-            ("ReadList", Some((entries, may_lack))) => {
-                let (entries, height) = (entries.clone(), self.blocks.len() as u64);
-                let page = Some(v1::ReadLocalResponse { entries, height, ..Default::default() });
-                Ok(vec![framed(&v1::ListPage { page, may_lack: *may_lack, proof: None })])
-            }
-            ("ReadList", None) => Err(Status::invalid_argument("no list")),
-            ("ReadPages", _) => Ok(vec![framed(&one_key(b""))]),
+            "ReadPages" => Ok(vec![framed(&one_key(b""))]),
             _ => Err(Status::unimplemented("")),
         }
     }
@@ -112,44 +104,6 @@ async fn a_block_counts_as_pruned_if_none_sends_it_and_two_of_four_say_so() {
     assert_eq!(read_block(&pool, 1).await.unwrap_err().code(), ErrorCode::Pruned);
     let pool = serve(&[&whole, &whole, &whole, &Mock { pruned: 9, ..Mock::default() }]).await;
     assert_eq!(read_block(&pool, 4).await.unwrap_err().code(), ErrorCode::NotFound);
-}
-
-/// Resumes a watch at block 298. Returns its gap, and whether it begins with an expiry.
-async fn resumed(mocks: &[&Mock]) -> (Option<ExpiryGap>, bool) {
-    let mut changes = Changes::new(Followers::new(serve(mocks).await), b"w/".to_vec(), 298);
-    (changes.expiry_gap().await.unwrap(), changes.next().await.unwrap().1.is_expiry())
-}
-
-#[tokio::test]
-async fn a_resumed_watch_reports_an_expiry_or_a_gap() {
-    // Block 1 sets a key that expires in block 299.
-    let expire = Operation::Expire { key: b"w/1".to_vec(), lasts_ms: 298 };
-    let mut applied = vec![vec![put("other", "")]; 300];
-    applied[0] = vec![put("w/1", "up"), (expire, OperationOutput::Done { existed: true })];
-    applied[299] = vec![put("w/2", "up")];
-    let blocks = Arc::new(ledger(&trust_root(), applied));
-    let forgot = Mock { blocks, expiring: Some((Vec::new(), true)), ..Mock::default() };
-    assert_eq!(resumed(&[&forgot; 4]).await, (None, true), "block 1 has the time");
-
-    let pruned = Mock { pruned: 289, ..forgot.clone() };
-    let (gap, has_expiry) = resumed(&[&pruned; 4]).await;
-    assert_eq!(
-        (gap.map(|gap| (gap.set_before, gap.complete_from)), has_expiry),
-        (Some((290, Some(301))), false)
-    );
-
-    let entry = v1::KvEntry { key: b"w/1".to_vec(), height: 1, expires_ms: Some(299), ..Default::default() };
-    let lists = Mock { expiring: Some((vec![entry], false)), ..pruned.clone() };
-    assert_eq!(resumed(&[&lists; 4]).await, (None, true), "the state has the time");
-    let at_the_edge = Mock { pruned: 297, ..lists.clone() };
-    assert_eq!(resumed(&[&at_the_edge; 4]).await, (None, true));
-
-    // These gateways prove no state, so the client cannot settle who is right.
-    let hides = Mock { expiring: Some((Vec::new(), false)), ..pruned.clone() };
-    let refuses = Mock { expiring: None, ..pruned };
-    for mocks in [[&hides, &lists], [&hides, &refuses]] {
-        assert_eq!(resumed(&mocks).await.0.map(|gap| gap.complete_from), Some(None));
-    }
 }
 
 #[tokio::test]

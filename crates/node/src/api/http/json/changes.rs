@@ -1,9 +1,8 @@
-//! What a block changed: keys, entries of topics, and keys that expired.
+//! What a block changed: keys, and entries of topics.
 
 use quorate_api::json::Bytes;
-use quorate_api::v1;
-use quorate_types::effects::{Effect, EffectKind, Expiries, effects};
-use quorate_types::{LedgerTime, TransactionResult};
+use quorate_types::LedgerTime;
+use quorate_types::effects::{Effect, EffectKind};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
@@ -44,19 +43,6 @@ pub(super) fn changes(effects: Vec<Effect>, time: LedgerTime) -> (Vec<Change>, V
         value: value.map(Into::into),
     });
     (changes.collect(), appended)
-}
-
-/// Applies `block`, the next one of a stream, to `expiries`. Returns the keys that have expired since the last.
-pub(super) fn follow(expiries: &mut Expiries, block: &v1::Block) -> Vec<Vec<u8>> {
-    let time = LedgerTime(block.header.as_ref().map_or(0, |header| header.time_ms));
-    let expired = expiries.take_expired(time);
-    let transactions = block.txs.iter().filter_map(|included| {
-        let ((_, result), transaction) =
-            (TransactionResult::from_leaf_bytes(&included.result).ok()?, included.tx.as_ref()?);
-        Some(effects(&transaction.app, &transaction.payload, &result))
-    });
-    transactions.flatten().for_each(|effect| expiries.apply(time, &effect));
-    expired
 }
 
 #[cfg(test)]

@@ -234,17 +234,11 @@ pub(super) struct Block {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     expired: Option<Vec<Bytes>>,
-    /// True if `expired` may lack keys, and absent otherwise. This happens when a stream begins in
-    /// the past, for keys that got their time to live long before its first block.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    may_miss_expiries: Option<bool>,
 }
 
 impl Block {
-    pub(super) fn with_expired(self, expired: Vec<Vec<u8>>, is_complete: bool) -> Self {
-        let expired = Some(expired.into_iter().map(Bytes::from).collect());
-        Self { expired, may_miss_expiries: (!is_complete).then_some(true), ..self }
+    pub(super) fn with_expired(self, expired: Vec<Vec<u8>>) -> Self {
+        Self { expired: Some(expired.into_iter().map(Bytes::from).collect()), ..self }
     }
 }
 
@@ -318,7 +312,6 @@ impl From<v1::Block> for Block {
             signers: certificate.votes.iter().map(|vote| vote.member).collect(),
             transactions: block.txs.into_iter().filter_map(|found| Included::of(found, time)).collect(),
             expired: None,
-            may_miss_expiries: None,
         }
     }
 }

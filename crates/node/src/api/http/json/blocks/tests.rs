@@ -21,24 +21,6 @@ fn the_last_event_id_must_be_a_height() {
 }
 
 #[test]
-fn an_event_that_is_made_again_lists_the_same_expired_keys() {
-    let follower = super::super::expiry_tables::tests::follow(&Default::default(), 2, &[(b"gone", 15)]);
-    let mut encode = event_encoder(2, follower.unwrap());
-    let mut event = |height| {
-        let header = Some(v1::Header { height, time_ms: 10 * height, ..Default::default() });
-        String::from_utf8(encode(v1::Block { header, ..Default::default() }).unwrap()).unwrap()
-    };
-    assert_eq!(event(1), "");
-    let first = event(2);
-    assert!(
-        first.starts_with("event: block\nid: 2\ndata: {") && first.ends_with("[\"gone\"]}\n\n"),
-        "{first}"
-    );
-    assert_eq!(event(2), first);
-    assert!(!event(3).contains("gone"));
-}
-
-#[test]
 fn a_stream_that_meets_a_removed_block_names_the_code() {
     assert_eq!(last_words(&Status::out_of_range("gone\n")), "event: end\ndata: gone  (Q0509)\n\n");
     assert_eq!(last_words(&Status::unavailable("busy\u{9b}")), "event: end\ndata: busy \n\n");

@@ -4,18 +4,18 @@ use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ToSpan};
-use quorate_sql::At;
+use quorate_client::Moment;
 use quorate_system::wall_ms;
+use quorate_types::LedgerTime;
 use quorate_types::time::millis;
-use quorate_types::{LedgerTime, Seq};
 use std::time::Duration;
 
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-pub(super) fn parse(text: &str) -> Result<At, &'static str> {
+pub(crate) fn parse(text: &str) -> Result<Moment, &'static str> {
     let text = text.trim();
-    let time = || time(text, wall_ms()).map(|time| At::Time(LedgerTime(time)));
-    text.parse().ok().map(|height| At::Block(Seq::new(height))).or_else(time).ok_or(
+    let time = || time(text, wall_ms()).map(|time| Moment::Time(LedgerTime(time)));
+    text.parse().ok().map(Moment::Block).or_else(time).ok_or(
         "it must be a block such as 812, a day such as 2027-01-15, friday or yesterday, \
          a time such as '2027-01-15 18:00' or 2027-01-15T18:00+01:00, or a span such as '2h ago'",
     )

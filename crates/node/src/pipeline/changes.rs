@@ -1,0 +1,190 @@
+//! The rows of blocks, for watches and histories (X9). They come from the block and from the journal.
+//!
+//! While somebody watches, execution derives the rows of each new block once, and the node keeps the latest.
+
+use crate::pipeline::channel::lock;
+use quorate_crypto::transaction_id;
+use quorate_ledger::ExecutedBlock;
+use quorate_proof::changes::{By, Event, Row, Selector, events_of};
+use quorate_proof::page::Anchor;
+use quorate_storage::Journal;
+use quorate_storage::journal::KeyWrite;
+use quorate_types::state::keeps_writes;
+use quorate_types::{Header, SignedTransaction, StateKey, TransactionId, TransactionResult};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+const RECENT_BYTES: usize = 16 << 20;
+/// About the memory that a row takes apart from its bytes.
+const ROW_BYTES: usize = 256;
+/// How long after a question the node goes on deriving rows.
+const WATCHED_FOR: Duration = Duration::from_secs(10);
+
+pub(crate) struct Changes {
+    pub(crate) journal: Journal,
+    recent: Mutex<Recent>,
+    pub(crate) filler: Mutex<Filler>,
+}
+
+/// Works out old expiries.
+#[derive(Default)]
+pub(crate) struct Filler {
+    /// Returns whether it has succeeded.
+    pub(crate) thread: Option<JoinHandle<bool>>,
+    pub(crate) failed: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Recent {
+    /// Consecutive blocks.
+    blocks: VecDeque<Arc<BlockRows>>,
+    bytes: usize,
+    asked: Option<Instant>,
+}
+
+/// How many bytes a member must read for a block's rows. Pages end by these figures, so all members count alike.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Sizes {
+    pub(crate) block: usize,
+    pub(crate) expiries: usize,
+    pub(crate) writes: usize,
+}
+
+/// Whether a block has a record among the journal's writes.
+pub(crate) fn has_writes<'b>(
+    mut transactions: impl Iterator<Item = (&'b SignedTransaction, &'b TransactionResult)>,
+) -> bool {
+    transactions.any(|(signed, result)| {
+        keeps_writes(&signed.transaction.app) && matches!(result, TransactionResult::Committed { .. })
+    })
+}
+
+/// The rows of a block that `selects` takes, in order. A transaction comes with its id if that is at hand.
+pub(crate) fn rows_of<'b>(
+    header: &Header,
+    transactions: impl Iterator<Item = (Option<TransactionId>, &'b SignedTransaction, &'b TransactionResult)>,
+    (expired, writes): (Vec<Vec<u8>>, Vec<KeyWrite>),
+    selects: impl Fn(u8, &[u8]) -> bool,
+) -> (Vec<Row>, Sizes) {
+    let write_bytes = |(_, key, value): &KeyWrite| key.len() + value.as_ref().map_or(0, Vec::len);
+    let mut sizes = Sizes {
+        block: 0,
+        expiries: expired.iter().map(Vec::len).sum(),
+        writes: writes.iter().map(write_bytes).sum(),
+    };
+    let row = |key, by, event| Row { key, height: header.height.get(), time: header.time, by, event };
+    let expired =
+        expired.iter().map(|key| StateKey::Kv(key).to_bytes()).filter(|key| selects(Selector::EXPIRIES, key));
+    let (mut rows, mut writes) =
+        (Vec::from_iter(expired.map(|key| row(key, None, Event::Expired))), writes.into_iter().peekable());
+    for (index, (mut id, signed, result)) in (0..).zip(transactions) {
+        sizes.block += signed.size();
+        if let TransactionResult::Committed { output } | TransactionResult::Failed { output, .. } = result {
+            sizes.block += output.len();
+        }
+        let own = std::iter::from_fn(|| writes.next_if(|(of, ..)| *of == index));
+        let own = own.map(|(_, key, value)| (key, Event::of_contract(value)));
+        let events = events_of(&signed.transaction, result, header.time).into_iter().chain(own);
+        for (key, event) in events.filter(|(key, event)| selects(event.kind(), key)) {
+            let id = *id.get_or_insert_with(|| transaction_id(&signed.transaction));
+            rows.push(row(key, Some(By { index, id, sender: signed.transaction.sender }), event));
+        }
+    }
+    (rows, sizes)
+}
+
+/// All rows of a recent block.
+pub(crate) struct BlockRows {
+    pub(crate) anchor: Anchor,
+    pub(crate) sizes: Sizes,
+    rows: Vec<Row>,
+    /// The indexes of the rows, in the order of their keys.
+    by_key: Vec<usize>,
+}
+
+impl BlockRows {
+    fn bytes(&self) -> usize {
+        self.sizes.block + self.sizes.expiries + self.sizes.writes + ROW_BYTES * (1 + self.rows.len())
+    }
+
+    fn indexes(&self, selector: &Selector) -> impl Iterator<Item = usize> {
+        let from = self.by_key.partition_point(|at| self.rows[*at].key < selector.key);
+        let near =
+            self.by_key[from..].iter().take_while(|at| selector.selects(u8::MAX, &self.rows[**at].key));
+        near.copied().filter(|at| selector.kinds & self.rows[*at].event.kind() != 0)
+    }
+
+    pub(crate) fn has_any(&self, selectors: &[Selector]) -> bool {
+        selectors.iter().any(|selector| self.indexes(selector).next().is_some())
+    }
+
+    pub(crate) fn selected(&self, selectors: &[Selector]) -> impl Iterator<Item = &Row> {
+        let indexes = std::collections::BTreeSet::from_iter(
+            selectors.iter().flat_map(|selector| self.indexes(selector)),
+        );
+        indexes.into_iter().map(|at| &self.rows[at])
+    }
+}
+
+impl Changes {
+    pub(crate) fn new(journal: Journal) -> Self {
+        Self { journal, recent: Mutex::default(), filler: Mutex::default() }
+    }
+
+    /// Call this after each block, before the block is stored.
+    pub(crate) fn executed(&self, block: &ExecutedBlock) {
+        self.journal.add(block);
+        let is_watched = lock(&self.recent).asked.is_some_and(|asked| asked.elapsed() < WATCHED_FOR);
+        let rows = is_watched.then(|| self.derive(block)).flatten();
+        let recent = &mut *lock(&self.recent);
+        let follows =
+            recent.blocks.back().is_none_or(|last| last.anchor.height.next() == block.header.height);
+        if rows.is_none() || !follows {
+            (recent.blocks, recent.bytes) = Default::default();
+        }
+        while recent.bytes > RECENT_BYTES
+            && let Some(oldest) = recent.blocks.pop_front()
+        {
+            recent.bytes -= oldest.bytes();
+        }
+        recent.bytes += rows.as_ref().map_or(0, BlockRows::bytes);
+        recent.blocks.extend(rows.map(Arc::new));
+    }
+
+    fn derive(&self, block: &ExecutedBlock) -> Option<BlockRows> {
+        let (Header { height, time, .. }, journal) = (block.header.clone(), &self.journal);
+        let writes = if block.writes.is_empty() { Vec::new() } else { journal.writes(height.get())? };
+        let expired = if journal.is_loading() { None } else { journal.expired(height.get()) }?;
+        let transactions = block.transactions().map(|(id, signed, result)| (Some(id), signed, result));
+        let (rows, sizes) = rows_of(&block.header, transactions, (expired, writes), |_, _| true);
+        let mut by_key = Vec::from_iter(0..rows.len());
+        by_key.sort_unstable_by_key(|at| &rows[*at].key);
+        Some(BlockRows {
+            anchor: Anchor { height, time, header_hash: block.header_hash },
+            sizes,
+            rows,
+            by_key,
+        })
+    }
+
+    /// Says that somebody follows the newest blocks.
+    pub(crate) fn watched(&self) {
+        lock(&self.recent).asked = Some(Instant::now());
+    }
+
+    pub(crate) fn recent(&self, height: u64) -> Option<Arc<BlockRows>> {
+        let blocks = &lock(&self.recent).blocks;
+        blocks.get(height.checked_sub(blocks.front()?.anchor.height.get())?.try_into().ok()?).cloned()
+    }
+
+    /// Completes the journal at the end of a run, and returns it.
+    pub(crate) fn close(&self) -> Journal {
+        let filler = lock(&self.filler).thread.take();
+        _ = filler.map(JoinHandle::join);
+        self.journal.wait_for_table();
+        self.journal.sync();
+        self.journal.clone()
+    }
+}
