@@ -99,11 +99,15 @@ async function provenPage(core, gateway, from, limit, signal) {
         ...run.splice(0).map((one) => ({ ...one, signers, certifiedBy: header.height, unproven: ["blockBytes"] })),
       );
     }
+    // A node sends only certified headers, so a certificate must follow them.
+    if (run.length > 0 && headers.length < limit && (answer.headers.length === 0 || run.length > MAX_LINKS)) {
+      throw new ProofError(`it has no certificate for its header ${run[0].header.height}`, "links");
+    }
   }
   for (let [next, most] = [from, limit]; ; most = LOOK_AHEAD) {
     const answer = await gateway.call("GetHeaders", { fromHeight: next, limit: most }, signal);
     await core.judge(gateway, "GetHeaders", answer, () => check(answer, most));
-    if (run.length === 0 || headers.length >= limit || answer.headers.length === 0 || run.length > MAX_LINKS) {
+    if (run.length === 0 || headers.length >= limit) {
       const unproven = ["oldest", "completeness"];
       return { headers: headers.slice(0, limit), oldest: answer.oldest, gateway: gateway.index, unproven };
     }
