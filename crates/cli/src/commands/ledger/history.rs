@@ -43,7 +43,7 @@ pub(crate) struct History {
     #[arg(long, value_name = "NAME", conflicts_with = "topic")]
     pub(crate) app: Option<String>,
     /// KEY is written in hex, with two digits for each byte
-    #[arg(long, requires = "app")]
+    #[arg(long, requires = "app", conflicts_with = "topic")]
     pub(crate) hex: bool,
     /// Do not search blocks below this height
     #[arg(long, value_name = "HEIGHT", conflicts_with = "topic")]
