@@ -12,6 +12,7 @@ use quorate_storage::journal::KeyWrite;
 use quorate_types::state::keeps_writes;
 use quorate_types::{Header, SignedTransaction, StateKey, TransactionId, TransactionResult};
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -100,30 +101,50 @@ pub(crate) struct BlockRows {
     pub(crate) anchor: Anchor,
     pub(crate) sizes: Sizes,
     rows: Vec<Row>,
-    /// The indexes of the rows, in the order of their keys.
+    /// The indexes of the rows, in the order of their kinds, and then of their keys.
     by_key: Vec<usize>,
 }
 
 impl BlockRows {
+    fn new(anchor: Anchor, sizes: Sizes, rows: Vec<Row>) -> Self {
+        let mut by_key = Vec::from_iter(0..rows.len());
+        by_key.sort_unstable_by_key(|at| (rows[*at].event.kind(), &rows[*at].key));
+        Self { anchor, sizes, rows, by_key }
+    }
+
     fn bytes(&self) -> usize {
         self.sizes.block + self.sizes.expiries + self.sizes.writes + ROW_BYTES * (1 + self.rows.len())
     }
 
-    fn indexes(&self, selector: &Selector) -> impl Iterator<Item = usize> {
-        let from = self.by_key.partition_point(|at| self.rows[*at].key < selector.key);
-        let near =
-            self.by_key[from..].iter().take_while(|at| selector.selects(u8::MAX, &self.rows[**at].key));
-        near.copied().filter(|at| selector.kinds & self.rows[*at].event.kind() != 0)
+    /// The parts of `by_key` that `selectors` select. Binary searches find them, whatever a client asks.
+    fn ranges(&self, selectors: &[Selector]) -> impl Iterator<Item = Range<usize>> {
+        let range = move |selector: &Selector, kind: u8| {
+            let place = |at: &usize| (self.rows[*at].event.kind(), &self.rows[*at].key);
+            let from = self.by_key.partition_point(|at| place(at) < (kind, &selector.key));
+            let is_selected = |at: &usize| place(at).0 == kind && selector.selects(kind, place(at).1);
+            from..from + self.by_key[from..].partition_point(is_selected)
+        };
+        let ranges = selectors.iter().flat_map(move |selector| {
+            let kinds = (0..u8::BITS).map(|bit| 1 << bit).filter(|kind| selector.kinds & kind != 0);
+            kinds.map(move |kind| range(selector, kind))
+        });
+        ranges.filter(|range| !range.is_empty())
     }
 
     pub(crate) fn has_any(&self, selectors: &[Selector]) -> bool {
-        selectors.iter().any(|selector| self.indexes(selector).next().is_some())
+        self.ranges(selectors).next().is_some()
     }
 
+    /// Visits each row once, however many selectors select it.
     pub(crate) fn selected(&self, selectors: &[Selector]) -> impl Iterator<Item = &Row> {
-        let indexes = std::collections::BTreeSet::from_iter(
-            selectors.iter().flat_map(|selector| self.indexes(selector)),
-        );
+        let (mut ranges, mut indexes, mut end) =
+            (Vec::from_iter(self.ranges(selectors)), Vec::<usize>::new(), 0);
+        ranges.sort_unstable_by_key(|range| range.start);
+        for range in ranges {
+            indexes.extend(&self.by_key[range.start.max(end)..range.end.max(end)]);
+            end = range.end.max(end);
+        }
+        indexes.sort_unstable();
         indexes.into_iter().map(|at| &self.rows[at])
     }
 }
@@ -159,14 +180,7 @@ impl Changes {
         let expired = if journal.is_loading() { None } else { journal.expired(height.get()) }?;
         let transactions = block.transactions().map(|(id, signed, result)| (Some(id), signed, result));
         let (rows, sizes) = rows_of(&block.header, transactions, (expired, writes), |_, _| true);
-        let mut by_key = Vec::from_iter(0..rows.len());
-        by_key.sort_unstable_by_key(|at| &rows[*at].key);
-        Some(BlockRows {
-            anchor: Anchor { height, time, header_hash: block.header_hash },
-            sizes,
-            rows,
-            by_key,
-        })
+        Some(BlockRows::new(Anchor { height, time, header_hash: block.header_hash }, sizes, rows))
     }
 
     /// Says that somebody follows the newest blocks.
@@ -186,5 +200,33 @@ impl Changes {
         self.journal.wait_for_table();
         self.journal.sync();
         self.journal.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Anchor, BlockRows, Event, Row, Selector, Sizes};
+    use quorate_types::{Digest, LedgerTime, Seq};
+
+    #[test]
+    fn x9_selectors_that_overlap_select_each_row_once_and_in_order() {
+        let (keys, time) = (["b", "ab", "a", "abc", "ac"], LedgerTime(1));
+        let events = [Event::Expired, Event::Deleted { created: false }, Event::Lifetime(time)];
+        let rows = events.iter().flat_map(|event| {
+            keys.map(|key| Row { key: key.into(), height: 1, time, by: None, event: event.clone() })
+        });
+        let anchor = Anchor { height: Seq::new(1), time, header_hash: Digest([0; 32]) };
+        let block = BlockRows::new(anchor, Sizes::default(), rows.collect());
+        let selectors = Vec::from_iter(["", "a", "ab", "aa", "b"].into_iter().flat_map(|key| {
+            (0..16).map(move |bits| Selector { kinds: bits / 2, is_exact: bits % 2 == 0, key: key.into() })
+        }));
+        for pair in
+            selectors.iter().flat_map(|one| selectors.iter().map(|other| [one.clone(), other.clone()]))
+        {
+            let selects = |row: &&Row| pair.iter().any(|one| one.selects(row.event.kind(), &row.key));
+            let expected = Vec::from_iter(block.rows.iter().filter(selects));
+            assert_eq!(block.has_any(&pair), !expected.is_empty(), "{pair:?}");
+            assert_eq!(Vec::from_iter(block.selected(&pair)), expected, "{pair:?}");
+        }
     }
 }
