@@ -9,7 +9,7 @@ mod track;
 use crate::blocks::StoredBlock;
 use quorate_ledger::{ExecutedBlock, Machine, Snapshot, Write};
 use quorate_types::layout::{LayoutError, Reader, Writer};
-use quorate_types::{LedgerId, Seq};
+use quorate_types::{LedgerId, LedgerTime, Seq};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -45,6 +45,8 @@ struct Follower {
     /// The block that the table has reached, or will reach with the backlog. `None` if it must be loaded.
     height: Option<Seq>,
     table: Option<Table>,
+    /// The state before the next block, if the table may lack keys that expire in that block.
+    before: Option<Snapshot>,
     backlog: Vec<Step>,
     backlog_bytes: usize,
 }
@@ -75,6 +77,13 @@ impl Journal {
     /// # Panics
     /// If the operating system fails to spawn a thread.
     pub fn prepare(&self, machine: &Machine) {
+        self.catch_up(machine);
+        let follower = &mut *lock(&self.0.follower);
+        let is_partial = follower.table.as_ref().is_some_and(|table| !table.reaches(LedgerTime(u64::MAX)));
+        follower.before = is_partial.then(|| machine.state().snapshot());
+    }
+
+    fn catch_up(&self, machine: &Machine) {
         let (height, follower) = (machine.height(), lock(&self.0.follower));
         let is_in_step =
             follower.height == Some(height) && !follower.table.as_ref().is_some_and(Table::is_running_out);
@@ -96,15 +105,19 @@ impl Journal {
         *lock(&self.0.loader) = Some(loader.expect("the operating system must allow another thread"));
     }
 
-    fn load(&self, state: &Snapshot) {
+    /// `None` if the state is damaged. Execution meets that by itself.
+    fn table_of(&self, state: &Snapshot) -> Option<Table> {
         let mut table = Table::new(self.0.table_bytes);
         let loaded = state.expiring().try_for_each(|key| {
             key.map(|key| key.into_iter().for_each(|(key, expires)| table.set(key, Some(expires))))
         });
-        let mut follower = lock(&self.0.follower);
+        loaded.ok().map(|()| table)
+    }
+
+    fn load(&self, state: &Snapshot) {
+        let (table, mut follower) = (self.table_of(state), lock(&self.0.follower));
         let Follower { height, backlog, .. } = std::mem::take(&mut *follower);
-        // Execution meets a damaged state by itself.
-        if loaded.is_ok() {
+        if let Some(mut table) = table {
             backlog.into_iter().for_each(|step| self.take_step(&mut table, step));
             (follower.height, follower.table) = (height, Some(table));
         }
@@ -148,6 +161,12 @@ impl Journal {
         let step = Step::of(&block.header, block.transactions().map(|(_, signed, result)| (signed, result)));
         let follower = &mut *lock(&self.0.follower);
         follower.height = follower.height.map(Seq::next).filter(|next| *next == height);
+        if let Some(before) = follower.before.take()
+            && follower.table.as_ref().is_some_and(|table| !table.reaches(block.header.time))
+            && let Some(table) = self.table_of(&before)
+        {
+            follower.table = Some(table);
+        }
         match &mut follower.table {
             _ if follower.height.is_none() => {}
             Some(table) => self.take_step(table, step),

@@ -42,12 +42,17 @@ impl Table {
     }
 
     pub(super) fn set(&mut self, key: Vec<u8>, expires: Option<LedgerTime>) {
-        self.keys.set(key, expires.filter(|expires| self.horizon.is_none_or(|horizon| *expires < horizon)));
+        self.keys.set(key, expires.filter(|expires| self.reaches(*expires)));
         while self.keys.bytes() > self.max_bytes
             && let Some(dropped) = self.keys.drop_latest()
         {
             self.horizon = Some(self.horizon.map_or(dropped, |horizon| horizon.min(dropped)));
         }
+    }
+
+    /// Whether the table has all keys that expire up to `time`.
+    pub(super) fn reaches(&self, time: LedgerTime) -> bool {
+        self.horizon.is_none_or(|horizon| time < horizon)
     }
 
     /// Whether it is time to load the table again.
@@ -57,7 +62,7 @@ impl Table {
 
     /// Follows the next block. Returns the record of its expired keys, unless the table may lack some.
     pub(super) fn take_step(&mut self, Step { time, lifetimes, .. }: Step) -> Option<Vec<u8>> {
-        self.has_passed_horizon |= self.horizon.is_some_and(|horizon| horizon <= time);
+        self.has_passed_horizon |= !self.reaches(time);
         let mut record = Writer::untagged();
         for key in self.keys.take_expired(time) {
             record.long(&key);

@@ -120,6 +120,11 @@ fn a_full_table_is_loaded_again_and_lacks_only_a_block_with_more_expiries_than_i
     replica.block((0..100).map(|key| (key, 20 - key / 5)).chain((100..200).map(|key| (key, 25))));
     (0..28).for_each(|_| replica.block([]));
     assert_eq!(replica.gaps(), [26]);
+
+    // After the first 25 keys the table is not running out, but has only a part of the next 30.
+    replica.block((0..55).map(|key| (key, if key < 25 { 2 } else { 3 })));
+    (0..4).for_each(|_| replica.block([]));
+    assert_eq!(replica.gaps(), [26]);
 }
 
 #[test]
