@@ -349,9 +349,11 @@ fn a_narrow_key_on_a_private_ledger_reads_lists_and_writes_its_range() {
     }
     let signed = caller.call("sign", &json!({ "operations": [{ "op": "delete", "key": "other" }] }));
     has(caller.answers(409, "submit", &signed)["detail"].as_str().unwrap(), &["lack the right"]);
-    let refused = watches::open(&proxy, "prefix=acme/", None).1;
+    let mut own = watches::open(&proxy, "prefix=acme/&from_block=1", None).0;
+    assert_eq!(watches::next(&mut own).1["changes"][0]["key"], "acme/a");
+    let refused = watches::open(&proxy, "prefix=acme", None).1;
     assert_eq!(refused.status, 403);
-    has(&refused.body, &["lacks the right to read all applications"]);
+    has(refused.json()["detail"].as_str().unwrap(), &[r#"read the keys "acme*""#]);
 
     // Gateways refuse a removed key for ever.
     let signed = caller.call("sign", &json!({ "operations": [append], "valid_for_ms": 1_000 }));

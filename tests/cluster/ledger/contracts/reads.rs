@@ -141,10 +141,12 @@ async fn on_a_private_ledger_each_read_needs_its_own_right() {
     let client = connect(&net, "client").await;
     let count = client.contract("count");
     let own = count.call("a").await.unwrap().committed().unwrap().receipt.transaction.transaction.sender;
-    let fix = "quorate role allow ROLE read --all-apps";
-    has(&count.watch(1).next().await.unwrap_err().to_string(), &[fix]);
-    let watch = net.run(&["contract", "watch", "count", "--once", "--key", "keys/client.pem"]);
-    has(&String::from_utf8_lossy(&watch.stderr), &[fix]);
+    assert!(matches!(count.watch(1).next().await, Err(ClientError::MayNotRead(_))));
+    let watch = |option: &str| {
+        let line = format!("contract watch count --once --from 1 --key keys/client.pem {option}");
+        String::from_utf8(net.run(&support::harness::words(&line)).stderr).unwrap()
+    };
+    has(&watch(""), &["quorate role allow ROLE read"]);
     assert!(matches!(count.keys("").all().await, Err(ClientError::MayNotRead(_))));
     assert!(matches!(count.get(own.0).await, Err(ClientError::MayNotRead(_))));
 
@@ -153,5 +155,6 @@ async fn on_a_private_ledger_each_read_needs_its_own_right() {
     assert!(count.get(own.0).await.unwrap().is_some());
     json(&net, 1, "role revoke default call --app count");
     assert_eq!(net.text("-q contract query count a --key keys/client.pem").trim(), "2", "a reader may query");
-    has(&count.watch(1).next().await.unwrap_err().to_string(), &[fix]);
+    assert!(count.watch(1).next().await.is_ok());
+    has(&watch("--failed"), &["quorate role allow ROLE read --all-apps"]);
 }
